@@ -89,7 +89,7 @@ class ProgramParts:
         return cls(prompt, code, is_completion, problem.tests or "", problem.entry_point, marker)
 
     @property
-    def continued(self) -> str:
+    def prompt_and_answer(self) -> str:
         """The prompt, followed by the answer as its completion."""
         return self.prompt + self.answer
 
@@ -104,31 +104,35 @@ class ProgramParts:
         """Turn prompt and completion into a complete answer if the prompt leaves no brace open."""
         if not self.is_completion or lexer.depth(self.prompt) > 0:
             return self
-        return replace(self, prompt="", answer=self.continued, is_completion=False)
+        return replace(self, prompt="", answer=self.prompt_and_answer, is_completion=False)
 
     def complete_function(self, lexer: Lexer) -> tuple[str, str]:
         """Join a prompt, which has to end inside a function, and its completion.
 
         Returns:
             The text up to the end of the function, and the ends of the enclosing blocks (a class, a namespace). The
-            declarations that follow in each block are included if they are needed.
+            declarations that follow in each block are included if they are needed. For ``class A { int f() {`` and
+            ``return 1; } }``, that is ``class A { int f() { return 1; }`` and ``}``.
         """
-        text = self.continued
+        text = self.prompt_and_answer
         blocks = _enclosing_blocks(self.prompt, lexer)
-        outer_blocks = len(blocks) - 1
+        outer_count = len(blocks) - 1  # the blocks around the function; the last open brace is the function's own
         closed_by_tests, tests = split_tests(self.tests)
-        end = lexer.end_of_block(text, len(self.prompt), outer_blocks)
-        if end is None:
-            return text + "\n}" if closed_by_tests else text, f"\n{lexer.class_end}" * outer_blocks
-        ends = [end]
+        end = lexer.end_of_block(text, len(self.prompt), depth=outer_count)
+        if end is None:  # the answer does not close the function, as when a stop sequence has cut off the brace
+            function = text + "\n}" if closed_by_tests else text
+            return function, f"\n{lexer.class_end}" * outer_count
+
+        ends = [end]  # the end of the function, of each block around it from the innermost outwards, and of the file
         for brace in lexer.braces(text):
-            if brace.offset > end and not brace.opens and brace.depth == outer_blocks - len(ends):
+            if brace.offset > end and not brace.opens and brace.depth == outer_count - len(ends):
                 ends.append(brace.offset)
-        ends += [len(text)] * (outer_blocks + 2 - len(ends))  # blocks that are never closed end with the text
+        end_count = 1 + outer_count + 1
+        ends += [len(text)] * (end_count - len(ends))  # blocks that are never closed end with the text
         # The declarations that follow the function, for each enclosing block from the innermost outwards.
         trailing_declarations = [
             list(filterfalse(is_main, declarations(text[start + 1 : stop], lexer)))
-            for start, stop in pairwise(ends[: outer_blocks + 2])
+            for start, stop in pairwise(ends[:end_count])
         ]
         defined_by_tests = {name for declaration in declarations(tests, lexer) for name in declaration.names}
         used = identifiers(text[: end + 1], lexer) | (identifiers(tests, lexer) - defined_by_tests)
@@ -151,7 +155,7 @@ class ProgramParts:
             return ""
         own_items = declarations(self.answer, lexer)
         defined = {name for declaration in own_items for name in declaration.names}
-        *siblings, _ = declarations(blocks[-1], lexer)
+        *siblings, _ = declarations(blocks[-1], lexer)  # the last one is the header of the prompt's function
         candidates = [item for item in siblings if defined.isdisjoint(item.names) and not _IMPORT.match(item.head)]
         kept = dependencies(candidates, lexer, identifiers(self.answer, lexer), {item.key for item in own_items})
         return "".join(f"{declaration.text}\n" for declaration in candidates if declaration in kept)
@@ -178,7 +182,7 @@ class JoinedTests:
 
 
 def _enclosing_blocks(prompt: str, lexer: Lexer) -> list[str]:
-    """The text of a prompt, split at the braces that it leaves open."""
+    """The text before each brace that a prompt leaves open: ``class A { int f() {`` gives ``class A``, ``int f()``."""
     braces = lexer.open_braces(prompt)
     return [prompt[start:end] for start, end in zip([0, *(offset + 1 for offset in braces)], braces, strict=False)]
 
@@ -205,11 +209,12 @@ def rename_duplicates(tests: str, answer: str, lexer: Lexer, rename: Callable[[s
 def _names_with_body(text: str, lexer: Lexer) -> set[str]:
     """The names of the functions and types that have a body, except ``main``. Only these can't be defined twice."""
     definitions = (item for item in declarations(text, lexer) if "{" in item.text and not is_main(item))
+    # The key of a type is its name, and that of a function may be "add(int,int)". This leaves out "impl Stack { … }".
     return {name for item in definitions for name in item.names if item.key == name or item.key.startswith(f"{name}(")}
 
 
 def prompt_imports(prompt: str, answer: str, keywords: tuple[str, ...]) -> str:
     """The import lines of a prompt (those that start with one of `keywords`) that the answer does not repeat."""
-    own_items = {line.strip() for line in answer.splitlines()}
+    answer_lines = {line.strip() for line in answer.splitlines()}
     lines = (line.rstrip() for line in prompt.splitlines() if line.startswith(keywords))
-    return "".join(f"{line}\n" for line in lines if line not in own_items)
+    return "".join(f"{line}\n" for line in lines if line not in answer_lines)

@@ -101,6 +101,7 @@ def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
 
 
 def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
+    """The answer with the tests: one part of them `inside` its class, at the end, and the rest `outside`, after it."""
     lexer = syntax.lexer
     answer = parts.answer
     inside, outside = _split_at_class_end(tests, lexer)
@@ -109,7 +110,7 @@ def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern
         return f"{function}\n{inside}{end}\n{outside}"
     end_of_class = _end_of_class(answer, definition, lexer)
     if end_of_class is None:  # the answer is a function without a class, so wrap it in the prompt's class
-        open_blocks = lexer.open_braces(parts.prompt)[:-1]
+        open_blocks = lexer.open_braces(parts.prompt)[:-1]  # without the brace of the prompt's function
         head = parts.prompt[: open_blocks[-1] + 1] if open_blocks else ""
         closing = "}" * len(open_blocks)
         return f"{head}\n{parts.prompt_helpers(lexer)}{answer}\n{inside}{closing}\n{outside}"
@@ -144,7 +145,8 @@ def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -
             open_blocks.append((brace.offset, _match_block_header(_TYPE_HEADER, text, brace.offset) is not None))
             continue
         start, is_class = open_blocks.pop() if open_blocks else (0, False)
-        if is_class and not any(outer for _, outer in open_blocks):
+        is_outermost_class = is_class and not any(outer_is_class for _, outer_is_class in open_blocks)
+        if is_outermost_class:
             end = brace.offset
             if definition is not None and definition.search(text, start, end):
                 return end

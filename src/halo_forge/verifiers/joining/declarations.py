@@ -77,9 +77,8 @@ def declarations(text: str, lexer: Lexer) -> list[Declaration]:
     found = []
     for start, end, is_complete in _declaration_spans(masked, lexer):
         code = masked[start:end]
-        body_start = code.find("{")
-        head = _ATTRIBUTES.sub(" ", code[: _MAX_HEAD_CHARS if body_start < 0 else min(body_start, _MAX_HEAD_CHARS)])
-        names, key = (_names_after_type if lexer.type_before_name else _names_after_keyword)(head, code)
+        head = _ATTRIBUTES.sub(" ", code[:_MAX_HEAD_CHARS].partition("{")[0])
+        names, key = _names_after_type(head, code) if lexer.type_before_name else _names_after_keyword(head, code)
         found.append(Declaration(start, text[start:end], head, frozenset(names), key, is_complete))
     return found
 
@@ -97,9 +96,9 @@ def _declaration_spans(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool
         line_start = mark.end()
         if depth > 0 or not line:
             continue
-        if line.startswith("#") and not line.startswith(("#[", "#!")):
+        if line.startswith("#") and not line.startswith(("#[", "#!")):  # a C directive, not a Rust attribute
             ends_declaration = not line.endswith("\\")
-        elif lexer.newline_ends:
+        elif lexer.newline_ends:  # Go and JavaScript: unless the expression continues on the next line
             ends_declaration = (
                 line[-1] not in ",=+-*/&|?:.(<"
                 and not line.endswith("=>")
@@ -111,8 +110,8 @@ def _declaration_spans(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool
             yield start, line_start, True
             start, depth = line_start, 0
     if code[start:].strip():
-        is_complete = start <= _MAX_SPLIT_CHARS and depth <= 0 and (lexer.newline_ends or code.rstrip()[-1] in "};")
-        yield start, len(code), is_complete
+        is_terminated = lexer.newline_ends or code.rstrip()[-1] in "};"
+        yield start, len(code), start <= _MAX_SPLIT_CHARS and depth <= 0 and is_terminated
 
 
 def dependencies(available: Iterable[Declaration], lexer: Lexer, used: set[str], defined: set[str]) -> set[Declaration]:
@@ -134,7 +133,7 @@ def dependencies(available: Iterable[Declaration], lexer: Lexer, used: set[str],
             if declaration not in kept:
                 kept.add(declaration)
                 pending += identifiers(declaration.text, lexer)
-    if kept:
+    if kept:  # no name refers to a directive, but any kept declaration may need it
         kept.update(by_name.get(INCLUDE, ()))
     return kept
 
@@ -153,53 +152,57 @@ def remove_declarations(text: str, lexer: Lexer, is_removed: Callable[[Declarati
 
 def _names_after_keyword(head: str, text: str) -> tuple[set[str], str]:
     """The names that a declaration defines, and a key that identifies it, for syntax such as ``fn name``."""
-    if method := _GO_METHOD.search(head):
+    if method := _GO_METHOD.search(head):  # func (s *Stack) Push: needed whenever Stack is
         return {method[1]}, f"{method[1]}.{method[2]}"
-    if re.match(r"\s*(?:unsafe\s+)?impl\b", head):
+    if re.match(r"\s*(?:unsafe\s+)?impl\b", head):  # impl Display for Stack: needed whenever Stack is
         plain = _without_generics(head).partition(" where ")[0]
         return set(_IDENTIFIER.findall(plain)[-1:]), " ".join(head.split())
-    if re.match(r"\s*(?:pub\s+)?use\b", head):
+    if re.match(r"\s*(?:pub\s+)?use\b", head):  # use std::collections::HashMap;
         names = _IMPORTED_NAME.findall(text)
-    elif _GROUP.match(text) and not _KEYWORD.search(head.partition("=")[0]):
+    elif _GROUP.match(text) and not _KEYWORD.search(head.partition("=")[0]):  # const ( a = 1; b = 2 )
         is_destructuring = "(" not in head  # const { a, b } = …
         names = _NAME_IN_GROUP.findall(text.partition("}")[0] if is_destructuring else text)
-    elif re.match(r"\s*(?:thread_local|lazy_static)\b", head):
+    elif re.match(r"\s*(?:thread_local|lazy_static)\b", head):  # lazy_static! { static ref TABLE: … }
         names = re.findall(r"\bstatic\s+(?:ref\s+)?(\w+)", text)
-    elif (member := _JS_METHOD.match(head)) and "{" in text and head.count("(") == head.count(")"):
+    elif (member := _JS_METHOD.match(head)) and "{" in text and head.count("(") == head.count(")"):  # load(path) {
         return {member[1]}, f".{member[1]}"
-    elif (keyword := _KEYWORD.search(head)) and not _STATEMENT_START.match(head):
+    elif (keyword := _KEYWORD.search(head)) and not _STATEMENT_START.match(head):  # fn add, const LIMIT
         names = [keyword[1]]
-    elif assignment := _ASSIGNMENT.match(head):
+    elif assignment := _ASSIGNMENT.match(head):  # table[0] = 1: needed whenever table is
         return {assignment[1]}, head
-    else:
+    else:  # a statement, such as console.log(1)
         names = []
     return set(names), " ".join(sorted(set(names)))
 
 
 def _names_after_type(head: str, text: str) -> tuple[set[str], str]:
     """The names that a declaration defines, and a key that identifies it, for syntax such as ``int name``."""
-    if directive := re.match(r"\s*#\s*(\w+)\s*(\w*)", text):
+    if directive := re.match(r"\s*#\s*(\w+)\s*(\w*)", text):  # #define LIMIT 10, #include <map>
         return ({directive[2]}, directive[2]) if directive[1] == "define" else ({INCLUDE}, text.strip())
     if re.match(r"\s*using\s+namespace\b", head):
         return {INCLUDE}, head.strip()
     head = _without_generics(head)
     before_parameters, bracket, parameters = head.partition("(")
-    if "operator" in before_parameters:
+    if "operator" in before_parameters:  # bool operator<(const Point& a, const Point& b): needed whenever Point is
         return set(re.findall(r"(\w+)\s*&", parameters)), "".join(head.split())
-    if bracket and "=" not in before_parameters:
+    if bracket and "=" not in before_parameters:  # a function, as opposed to "int n = f(1);"
         parameter_list = parameters.rpartition(")")[0].split(",")
         types = ",".join("".join(_IDENTIFIER.findall(parameter)[:-1]) for parameter in parameter_list)
         name = (_IDENTIFIER.findall(before_parameters) or [""])[-1]
-        member_of = _QUALIFIED_NAME.search(before_parameters)
-        prototype_mark = "" if "{" in text or "=>" in text else ";"
+        member_of = _QUALIFIED_NAME.search(before_parameters)  # Stack::push is needed whenever Stack is
+        prototype_mark = "" if "{" in text or "=>" in text else ";"  # a prototype and its definition may both occur
         function_name = "".join(before_parameters.split()[-1:])
         return {member_of[1] if member_of else name}, f"{function_name}({types}){prototype_mark}"  # "add(int,int)"
+
+    # What is left is a type or a variable.
     type_match = _TYPE.search(before_parameters)
-    tail = text.rpartition("}")[2][:_MAX_HEAD_CHARS] if "{" in text and "=" not in before_parameters else ""
-    names = set(_VARIABLE.findall(tail.partition(";")[0])) if tail.strip(" ;\n") else set()
+    names: set[str] = set()
+    if "{" in text and "=" not in before_parameters:  # names may follow a body: "typedef struct { … } Point;"
+        after_body = text.rpartition("}")[2][:_MAX_HEAD_CHARS]
+        names.update(_VARIABLE.findall(after_body.partition(";")[0]))
     if type_match is not None:
         names.add(type_match[1])
-    elif not names:
+    elif not names:  # int table[10] = …;
         names.update(_VARIABLE.findall(before_parameters.partition("=")[0]))
     return names, " ".join(sorted(names))
 

@@ -42,9 +42,9 @@ def javatuples(source: str) -> dict[str, str]:
 
 
 def _tuple_source(name: str, size: int) -> str:
-    types = "ABCDE"[:size]
+    types = "ABCDE"[:size]  # the type parameters, as in Pair<A, B>
     members = ""
-    for at, kind in enumerate(types):
+    for at, kind in enumerate(types):  # getValue0 and setAt0, then getValue1 and setAt1, …
         result_types = ", ".join("X" if number == at else other for number, other in enumerate(types))
         values = ", ".join(f"value{at}" if number == at else f"getValue{number}()" for number in range(size))
         members += _TUPLE_MEMBERS_TEMPLATE.format(name=name, type=kind, at=at, types=result_types, arguments=values)
@@ -214,9 +214,9 @@ def testify(files: Mapping[str, str]) -> dict[str, str]:
     for name, parameters, holds in _ASSERTIONS:
         names = ", ".join(part.split()[0] for part in parameters.split(","))
         assertions += _ASSERTION_TEMPLATE.format(name=name, parameters=parameters, holds=holds, names=names)
-    return {
-        f"{_GOPATH}/{_TESTIFY_PATH}/{package}/{package}.go": _TESTIFY.format(package=package, failed=failed)
-        + assertions
-        for package, failed in (("assert", ""), ("require", "t.(interface{ FailNow() }).FailNow()"))
-        if any(f'"{_TESTIFY_PATH}/{package}"' in source for source in files.values())
-    }
+    sources = {}
+    for package, on_failure in (("assert", ""), ("require", "t.(interface{ FailNow() }).FailNow()")):
+        if any(f'"{_TESTIFY_PATH}/{package}"' in source for source in files.values()):
+            path = f"{_GOPATH}/{_TESTIFY_PATH}/{package}/{package}.go"
+            sources[path] = _TESTIFY.format(package=package, failed=on_failure) + assertions
+    return sources

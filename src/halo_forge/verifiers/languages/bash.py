@@ -26,9 +26,10 @@ _WRAPPER = """{name}() {{ bash -c '. ./{answer} "${{@:2}}" >/dev/null </dev/null
 
 def _complete_function(parts: ProgramParts, *, closed_by_tests: bool) -> str:
     """Prompt and answer up to the end of the function, followed by the later functions that it calls."""
-    body, brace, rest = parts.answer.partition("\n}")
-    if not parts.prompt.rstrip().endswith("{") or not (brace or closed_by_tests):
-        return parts.continued
+    body, closing_brace, rest = parts.answer.partition("\n}")
+    prompt_opens_function = parts.prompt.rstrip().endswith("{")
+    if not prompt_opens_function or not (closing_brace or closed_by_tests):
+        return parts.prompt_and_answer
     helpers = dict(reversed(list(_functions(rest))))  # reversed, so that the first definition of a name wins
     function = f"{parts.prompt}{body}\n}}\n"
     pending_names = _NAME.findall(function)
@@ -43,22 +44,22 @@ def _functions(text: str) -> Iterator[tuple[str, str]]:
     """The names and texts of functions that end on their first line or with a brace at the start of a line."""
     header = _FUNCTION.search(text)
     while header is not None:
-        end = header.end() if header[0].rstrip().endswith("}") else text.find("\n}", header.end()) + 2
-        if end < header.end():  # the closing brace is missing
+        is_one_line = header[0].rstrip().endswith("}")
+        end = header.end() if is_one_line else text.find("\n}", header.end()) + len("\n}")
+        if end < header.end():  # `find` gave -1: the closing brace is missing
             return
         yield header[1], text[header.start() : end]
         header = _FUNCTION.search(text, end)
 
 
-def _join(parts: ProgramParts) -> Program:
+def _join_with_tests(parts: ProgramParts) -> Program:
     closed_by_tests, tests = split_tests(parts.tests)
     answer = _complete_function(parts, closed_by_tests=closed_by_tests) if parts.is_completion else parts.answer
     if parts.entry_point is None or not _NAME.fullmatch(parts.entry_point):
         raise JudgeError("tests for bash need an 'entry_point', the name of the function")
-    call = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER)
-    return Program(
-        answer, SourceNames(_ANSWER), {_TESTS: f"{_FAIL_ON_COMPARISON}{call}{tests}\nprintf '%s\\n' {parts.marker}\n"}
-    )
+    wrapper = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER)
+    test_script = f"{_FAIL_ON_COMPARISON}{wrapper}{tests}\nprintf '%s\\n' {parts.marker}\n"
+    return Program(answer, SourceNames(_ANSWER), extra_files={_TESTS: test_script})
 
 
 BASH = CompiledLanguage(
@@ -66,10 +67,11 @@ BASH = CompiledLanguage(
     names="main.sh",
     tools=(Tool("bash", "apt install bash"),),
     compile=("{bash}", "-n", "{flags}", "{source}"),
-    product="",
+    product="",  # nothing is built: the source itself is run
     run=("{bash}", "{source}"),
     self_test="echo ready\n",
-    tests=JoinedTests(_join, failed_assertion=re.compile(rb""), run=("{bash}", _TESTS)),
+    # A failed test prints no fixed message, so the empty pattern counts every exit with an error as a failed assertion.
+    tests=JoinedTests(_join_with_tests, failed_assertion=re.compile(rb""), run=("{bash}", _TESTS)),
 )
 
 TOOLCHAINS = {"bash": BASH}

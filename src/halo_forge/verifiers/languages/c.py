@@ -44,8 +44,7 @@ int main(int count, char **words) {{
 def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> Program:
     """The complete program, whose ``main`` calls the renamed ``main`` of the tests.
 
-    Args:
-        headers: the names that each header of the standard library declares.
+    `headers` has the names that each header of the standard library declares.
     """
     parts = parts.normalized(C_FAMILY)
     has_includes = "#include" in parts.answer and not parts.is_completion
@@ -54,16 +53,19 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer += "".join(parts.complete_function(C_FAMILY))
     else:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
-        answer += f"#define main halo_forge_other_main\n{parts.answer}"
+        answer += f"#define main halo_forge_other_main\n{parts.answer}"  # renames the answer's own main
     tests = parts.distinct_tests(answer, C_FAMILY)
     main = C_FAMILY.find_function(tests, _MAIN)
     if main is None:
         raise JudgeError("the tests have no main function")
     start, _, close = main
     name, header = parts.secret_name("halo_forge_tests"), _MAIN.match(tests, start)
-    arguments = "" if header is None or header[1].strip() in ("", "void") else "count, words"
+    has_parameters = header is not None and header[1].strip() not in ("", "void")
+    arguments = "count, words" if has_parameters else ""  # argc and argv, as `_MAIN_TEMPLATE` names them
+    # Only a function that is called main returns 0 implicitly.
     renamed_main = name + tests[start + len("main") : close] + "\nreturn 0;\n" + tests[close:]
     end = _MAIN_TEMPLATE.format(tests=name, arguments=arguments, marker=parts.marker)
+    # Undefine the answer's macros before the tests, and include assert.h again, so that their assertions are real.
     macros = dict.fromkeys(("main", "NDEBUG", "assert", *_macro_names(_CONTINUED_LINE.sub("", parts.answer))))
     undef_lines = "".join(f"#undef {macro}\n" for macro in macros)
     source = f"{answer}\n{undef_lines}#include <assert.h>\n{tests[:start]}{renamed_main}{end}"
@@ -91,7 +93,7 @@ def _skip_whitespace(text: str, offset: int, comment_ends: list[int]) -> int:
         offset = offset if whitespace is None else whitespace.end()
         if not text.startswith("/*", offset):
             return offset
-        closing = bisect_left(comment_ends, offset + 4)
+        closing = bisect_left(comment_ends, offset + len("/**/"))
         if closing == len(comment_ends):
             return offset
         offset = comment_ends[closing]

@@ -28,18 +28,15 @@ _SANITIZER_ENV = {
 
 
 def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledLanguage:
-    """The toolchain with the user's flags.
-
-    Raises:
-        ToolchainError: a flag names a directory that programs must not see.
-    """
+    """The toolchain with the user's flags. Raises ToolchainError if one names a directory that must stay hidden."""
     flags: list[str] = []
     libraries: list[str] = []
     header_paths: list[Path] = []
     library_paths: list[Path] = []
     for option, value in _split_options(user_flags):
-        is_for_linker = option in _LINKER_OPTIONS or (not option and _is_library(value))
-        value_is_path = option in (*_HEADER_OPTIONS, "-L") or (not option and is_for_linker)
+        is_library_file = not option and _is_library(value)
+        is_for_linker = option in _LINKER_OPTIONS or is_library_file
+        value_is_path = option in (*_HEADER_OPTIONS, "-L") or is_library_file
         if value_is_path and (path := _host_path(value)) is not None:
             value = str(path)
             directory = path if path.is_dir() else path.parent
@@ -68,7 +65,10 @@ def _split_options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
     remaining = iter(arguments)
     for argument in remaining:
         option = next((known for known in (*_HEADER_OPTIONS, *_LINKER_OPTIONS) if argument.startswith(known)), "")
-        yield option, argument.removeprefix(option) or (next(remaining, "") if option else "")
+        value = argument.removeprefix(option)
+        if option and not value:  # "-I dir"
+            value = next(remaining, "")
+        yield option, value
 
 
 def _is_library(argument: str) -> bool:

@@ -30,6 +30,7 @@ _SYNTAX = ClassSyntax(
 _ASSERTION_CALL = re.compile(
     r"(?<![\w.])(?:System\.Diagnostics\.)?(?:(?:Debug|Trace)\s*\.\s*(Assert|Fail)|(?:Contracts\.)?Contract\s*\.\s*(Assert))\s*\("
 )
+# The program's real Main. It calls the tests, and then prints the secret marker that proves that they have finished.
 _MAIN_TEMPLATE = """
 public static class HaloForgeEnd {{
     public static void Check(bool holds, params object[] words) {{
@@ -49,8 +50,8 @@ public static class HaloForgeEnd {{
 _EQUALS_NEW = re.compile(r"\)\.Equals\((?=\(*+(?:new (?:List|Dictionary)<|Tuple\.Create\(|(?:object\)\(*+)?null\b))")
 _COMPARES_COLLECTION = re.compile(r"\)\.Equals\((?:\(*+Tuple\.Create\([^\n]*?|\(*+)new (?:List|Dictionary)<")
 _DEEP_EQUALS_TEMPLATE = """
-static class {same}Class {{
-    public static bool {same}(this object a, object b) {{
+static class {deep_equals}Class {{
+    public static bool {deep_equals}(this object a, object b) {{
         if (a == null || b == null) return a == b;
         if (a is string || b is string) return a is string && b.Equals(a);
         if (IsNumber(a) && IsNumber(b)) {{
@@ -60,17 +61,17 @@ static class {same}Class {{
         }}
         if (b is System.Collections.IDictionary y) {{
             if (!(a is System.Collections.IDictionary x) || x.Count != y.Count) return false;
-            foreach (object key in y.Keys) if (!x.Contains(key) || !{same}(x[key], y[key])) return false;
+            foreach (object key in y.Keys) if (!x.Contains(key) || !{deep_equals}(x[key], y[key])) return false;
             return true;
         }}
         if (b is System.Collections.IList wanted) {{
             if (!(a is System.Collections.IList got) || got.Count != wanted.Count) return false;
-            for (int i = 0; i < wanted.Count; i++) if (!{same}(got[i], wanted[i])) return false;
+            for (int i = 0; i < wanted.Count; i++) if (!{deep_equals}(got[i], wanted[i])) return false;
             return true;
         }}
         if (b is System.Runtime.CompilerServices.ITuple two) {{
             if (!(a is System.Runtime.CompilerServices.ITuple one) || one.Length != two.Length) return false;
-            for (int i = 0; i < two.Length; i++) if (!{same}(one[i], two[i])) return false;
+            for (int i = 0; i < two.Length; i++) if (!{deep_equals}(one[i], two[i])) return false;
             return true;
         }}
         return b.Equals(a);
@@ -85,19 +86,24 @@ def compares_references(tests: str) -> bool:
     return _COMPARES_COLLECTION.search(tests) is not None
 
 
-def _join(parts: ProgramParts) -> Program:
-    tests = _ASSERTION_CALL.sub(
-        lambda found: f"global::HaloForgeEnd.{'Fail' if found[1] == 'Fail' else 'Check'}(", parts.tests
-    )
-    same = parts.secret_name("Same")  # an answer could otherwise declare a method that takes precedence
-    tests, rewritten_count = _EQUALS_NEW.subn(f").{same}(", tests)
-    source, main, header = join_classes(replace(parts, tests=tests), _SYNTAX)
-    call = f"{main}()" if re.search(r"\(\s*\)", header) else f"{main}(args)"
-    if re.search(r"\bint\b", header):
+def _own_assertion(call: re.Match[str]) -> str:
+    return "global::HaloForgeEnd.Fail(" if call[1] == "Fail" else "global::HaloForgeEnd.Check("
+
+
+def _join_with_tests(parts: ProgramParts) -> Program:
+    """One program from the answer and the tests, whose assertions and comparisons are replaced by our own."""
+    tests = _ASSERTION_CALL.sub(_own_assertion, parts.tests)
+    deep_equals = parts.secret_name("Same")  # an answer could otherwise declare a method that takes precedence
+    tests, rewritten_count = _EQUALS_NEW.subn(f").{deep_equals}(", tests)
+    source, tests_main, main_header = join_classes(replace(parts, tests=tests), _SYNTAX)
+
+    has_no_parameters = re.search(r"\(\s*\)", main_header)
+    call = f"{tests_main}()" if has_no_parameters else f"{tests_main}(args)"
+    if re.search(r"\bint\b", main_header):  # "static int Main" returns an exit status
         call = f"int status = {call}; if (status != 0) return status"
     end = _MAIN_TEMPLATE.format(call=call, marker=parts.marker)
     if rewritten_count:
-        end += _DEEP_EQUALS_TEMPLATE.format(same=same)
+        end += _DEEP_EQUALS_TEMPLATE.format(deep_equals=deep_equals)
     return Program(source + end + compare_net_objects(source), SourceNames("main.cs"))
 
 
@@ -128,25 +134,24 @@ def _spec_for_compiler(compiler: Tool, *options: str) -> CompiledLanguage:
         run=("{mono}", "program.exe"),
         self_test='class Program { static void Main() { System.Console.WriteLine("ready"); } }\n',
         tests=JoinedTests(
-            _join,
-            re.compile(rb"halo-forge: assertion failed"),
+            _join_with_tests,
+            failed_assertion=re.compile(rb"halo-forge: assertion failed"),
             compile=(*command, "-main:HaloForgeEnd", "{source}"),
             stub="throw null;\n",
             empty="class HaloForgeEmpty { public static void Main() {} }",
         ),
         run_env={"MONO_GC_PARAMS": "max-heap-size={heap_mb}m"},  # otherwise Mono crashes at the limit with status 0
-        address_space=False,
+        address_space=False,  # do not limit virtual memory: Mono reserves far more than it uses
         stack_mb=64,  # Mono prints every frame after endless recursion, which takes seconds with a larger stack
         non_heap_mb=48,
-        read_only=("mono",),
+        read_only=("mono",),  # /etc/mono
     )
 
 
 # The libraries that mcs refers to by default. Roslyn's own default is to load forty.
 _LIBRARIES = tuple(f"-r:{name}.dll" for name in ("System", "System.Core", "System.Xml", "Microsoft.CSharp"))
-ROSLYN = _spec_for_compiler(
-    Tool("csc", "conda install -c conda-forge mono", ("-version",), _find_roslyn), "-nologo", "-noconfig", *_LIBRARIES
-)
+_CSC = Tool("csc", "conda install -c conda-forge mono", version=("-version",), locate=_find_roslyn)
+ROSLYN = _spec_for_compiler(_CSC, "-nologo", "-noconfig", *_LIBRARIES)
 MONO = replace(_spec_for_compiler(Tool("mcs", "apt install mono-mcs")), preferred=ROSLYN)
 
 TOOLCHAINS = {"mono": MONO}

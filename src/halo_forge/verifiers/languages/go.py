@@ -107,31 +107,27 @@ def join(parts: ProgramParts) -> Program:
     own_specs = _import_specs(source)
     # Keep an unused import, which is a compile error in Go, unless the prompt or the tests have the same import.
     used = _packages_used(source)
-    unused = (
-        []
-        if parts.is_completion
-        else [spec for spec in own_specs if spec not in given_specs and _local_package_name(spec) not in used]
-    )
-    stdlib = () if own_specs and not parts.is_completion else _PACKAGES
-    always = ('haloForgeOS "os"', 'haloForgeTesting "testing"')
+    unused = []
+    if not parts.is_completion:
+        unused = [spec for spec in own_specs if spec not in given_specs and _local_package_name(spec) not in used]
+    # Missing imports are added, except to a complete answer that has imports of its own.
+    addable = () if own_specs and not parts.is_completion else _PACKAGES
+    marker_imports = ('haloForgeOS "os"', 'haloForgeTesting "testing"')  # for `_END_TEMPLATE`
     files = {
-        _SOLUTION: package + _import_line([*own_specs, *given_specs], answer, unused, stdlib) + answer,
-        _TESTS: package + _import_line(given_specs, wrapped_tests, always, _PACKAGES) + wrapped_tests,
+        _SOLUTION: package + _import_line([*own_specs, *given_specs], answer, always=unused, stdlib=addable) + answer,
+        _TESTS: package + _import_line(given_specs, wrapped_tests, marker_imports, _PACKAGES) + wrapped_tests,
     }
     return Program(files[_SOLUTION], SourceNames(_SOLUTION), {_TESTS: files[_TESTS]} | testify(files))
 
 
 def _wrap_tests(tests: str, parts: ProgramParts) -> str:
-    """Rewrite Go tests so that they print the secret marker once all of them have passed.
-
-    Each test is renamed, and called by a wrapper with its old name.
-    """
+    """Give each Go test a wrapper with its name, so that the secret marker is printed once all tests have passed."""
     end, inner = parts.secret_name("haloForgeEnd"), parts.secret_name("haloForge")
     count = len(_TEST.findall(tests))
-    if count:
+    if count:  # "func TestA(t) {" becomes "func TestA(t) { innerTestA(t); end(t) }; func innerTestA(t) {"
         wrapper = rf"func \1(\2 *testing.T) {{ {inner}\1(\2); {end}(\2) }}; func {inner}\1(\2 *testing.T) {{"
         tests = _TEST.sub(wrapper, tests)
-    elif _MAIN.search(tests):
+    elif _MAIN.search(tests):  # the tests are a main function, which becomes the one test
         count = 1
         tests = _MAIN.sub(f"func {inner}() {{", tests)
         tests += f"\nfunc Test_{inner}(t *haloForgeTesting.T) {{ {inner}(); {end}(t) }}\n"
@@ -146,7 +142,7 @@ def _import_line(specs: Iterable[str], body: str, always: Iterable[str], stdlib:
     """The import declaration of a file: the `specs` and `stdlib` packages that it uses, and `always`."""
     code, used = LEXER.mask_literals(body), _packages_used(body)
     by_name = {}
-    for spec in reversed([*specs]):
+    for spec in reversed([*specs]):  # reversed, so that the first import of a name wins
         if (name := _local_package_name(spec)) in used:
             by_name[spec if name in ("_", ".") else name] = spec  # no two other imports of a file may share a name
     for name in sorted(used):
@@ -181,6 +177,7 @@ _CACHE = ".cache/go-build/"  # below HOME, where the go command looks for it
 # from cleaning up the cache.
 _LINK_CACHE = f'mkdir -p .cache; cp -rs "$0" {_CACHE}; rm -f {_CACHE}trim.txt; date +%s >{_CACHE}trim.txt; exec "$@"'
 # Build a program and a test, so that the cache also has the packages that every test binary needs.
+# \173 and \175 are braces, which would be read as a placeholder if they were written out.
 _WARM_UP = (
     'go=$0 source=$1; shift; "$go" build "$@" -o made/ "$source" && '
     "printf 'package t\\nimport \"testing\"\\nfunc TestNothing(t *testing.T) \\173\\175\\n' >t_test.go && "
@@ -199,7 +196,7 @@ GO = CompiledLanguage(
     self_test='package main\n\nimport "fmt"\n\nfunc main() { fmt.Println("ready") }\n',
     tests=JoinedTests(
         join,
-        re.compile(rb"^\s*--- FAIL: (?!.*^panic: )", re.M | re.S),
+        failed_assertion=re.compile(rb"^\s*--- FAIL: (?!.*^panic: )", re.M | re.S),  # a panic prints FAIL too
         compile=("/bin/sh", "-c", _LINK_CACHE, "{warm}", *_BUILD_TESTS),
         empty="func main() {}",
     ),
@@ -219,7 +216,7 @@ GO = CompiledLanguage(
         product=_CACHE,
         cpu_s_without=120.0,  # since Go 1.20, the standard library comes without compiled packages
     ),
-    address_space=False,
+    address_space=False,  # do not limit virtual memory: Go's runtime reserves far more than it uses
     stack_mb=8,  # enough, because the stacks of goroutines are on the heap
     non_heap_mb=8,
 )

@@ -29,7 +29,7 @@ _TOKEN = re.compile(
 
 def names_of(source: str) -> SourceNames:
     """The file name that javac requires for a source, and the name of its main class."""
-    package = public = first = current_class = ""
+    package = public_class = first_class = current_class = ""
     with_main: list[str] = []
     depth = 0
     for token in _TOKEN.finditer(source):
@@ -39,12 +39,14 @@ def names_of(source: str) -> SourceNames:
             package = f"{token['path']}."
         elif token["type"] and not depth:
             current_class = token["name"]
-            first = first or current_class
-            public = public or (current_class if token["public"] else "")
+            first_class = first_class or current_class
+            if token["public"] and not public_class:
+                public_class = current_class
         elif token["main"] and depth == 1:
             with_main.append(current_class)
-    main_class = next((name for name in (public, "Main", *with_main) if name in with_main), public or first or "Main")
-    return SourceNames(f"{public or first or 'Main'}.java", f"{package}{main_class}")
+    file_class = public_class or first_class or "Main"
+    main_class = next((name for name in (public_class, "Main", *with_main) if name in with_main), file_class)
+    return SourceNames(f"{file_class}.java", main=f"{package}{main_class}")
 
 
 _FEW_THREADS_OPTIONS = ("-XX:+UseSerialGC", "-XX:ActiveProcessorCount=1", "-XX:-UsePerfData", "-Xshare:auto")
@@ -108,16 +110,17 @@ class HaloForgeEnd {{
 """
 
 
-def _join(parts: ProgramParts) -> Program:
+def _join_with_tests(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_PACKAGE.sub("", text, count=1) for text in (parts.prompt, parts.answer, parts.tests))
     tests = _PUBLIC.sub("", tests)
     source, main, _ = join_classes(replace(parts, prompt=prompt, answer=answer, tests=tests), _SYNTAX)
-    begin = ""
+    begin = ""  # the statements that initialise the test classes
     for name in _TEST_CLASS.findall(tests):
         secret = parts.secret_name(name)  # the class was renamed if the answer has a class of the same name
-        begin += f" begin({secret if f'class {secret}' in source else name}.class);"
+        current_name = secret if f"class {secret}" in source else name
+        begin += f" begin({current_name}.class);"
     end = _MAIN_TEMPLATE.format(begin=begin.strip(), main=main, marker=parts.marker)
-    return Program(source + end, SourceNames(names_of(source).source, "HaloForgeEnd"), javatuples(source))
+    return Program(source + end, SourceNames(names_of(source).source, main="HaloForgeEnd"), javatuples(source))
 
 
 JAVA = CompiledLanguage(
@@ -129,16 +132,18 @@ JAVA = CompiledLanguage(
     product="made/",
     run=(*_RUN, "{main}"),
     self_test=_SELF_TEST,
-    tests=JoinedTests(_join, re.compile(rb"java\.lang\.AssertionError"), run=(*_RUN, "-ea", "{main}"), empty=_NO_TESTS),
+    tests=JoinedTests(
+        _join_with_tests, re.compile(rb"java\.lang\.AssertionError"), run=(*_RUN, "-ea", "{main}"), empty=_NO_TESTS
+    ),
     # An archive of the compiler's own classes as they are in memory, which shortens its start.
     warm=PrecompileSpec(
         source="import java.util.*; import java.util.stream.*;\n" + _SELF_TEST,
         compile=("{javac}", "-J-XX:ArchiveClassesAtExit=made/javac.jsa", *_COMPILE),
         product="made/",
     ),
-    address_space=False,
+    address_space=False,  # do not limit virtual memory: the JVM reserves far more than it uses
     non_heap_mb=128,  # for thread stacks, the code cache and classes
-    read_only=("java-*-openjdk",),
+    read_only=("java-*-openjdk",),  # the JDK's configuration, in /etc
 )
 
 TOOLCHAINS = {"java": JAVA}

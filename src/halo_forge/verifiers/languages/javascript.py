@@ -20,8 +20,8 @@ _EXPORT = re.compile(  # "export " before a declaration, or a whole line such as
     r"|^export\s*(?:default\s+[\w$.]+|\{[^}]{0,999}\})[ \t]*;?[ \t]*$",
     re.M,
 )
-_IMPORT = re.compile(  # import what, { some } from "module"
-    r"^[ \t]*+import\s++(?:(?:\*\s*+as\s++)?(?P<what>[\w$]+))?+\s*+,?+\s*+(?P<some>\{[^}]{0,999}\})?+"
+_IMPORT = re.compile(  # import binding, { members } from "module"
+    r"^[ \t]*+import\s++(?:(?:\*\s*+as\s++)?(?P<binding>[\w$]+))?+\s*+,?+\s*+(?P<members>\{[^}]{0,999}\})?+"
     r"\s*+(?:\bfrom\s*+|=\s*+require\(\s*+)?(?P<module>'[^'\n]+'|\"[^\"\n]+\")(?:[ \t]*+\))?",
     re.M,
 )
@@ -63,8 +63,7 @@ def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
     The tests' ``require`` is copied to a constant, because ``eval`` can hide a global variable. The constant is on the
     answer's first line, so that line numbers do not change.
 
-    Args:
-        declaration: declares the global variable called ``{name}``.
+    `declaration` is TypeScript's declaration of the global variable, with ``{name}`` for its name.
 
     Returns:
         The script, and the secret name of the global variable that holds the tests' own ``require``.
@@ -89,11 +88,13 @@ def _without_examples(answer: str, parts: ProgramParts) -> str:
     statements = declarations(answer, LEXER)
     names = {parts.entry_point} if parts.entry_point else identifiers(parts.tests, LEXER)
     tested_names = {name for statement in statements for name in statement.names & names}
-    callers: dict[str, set[str]] = {}
+    callers: dict[str, set[str]] = {}  # name -> the functions and classes that call it
     for statement in statements:
-        for called in _callees(statement) if _LAZY_DECLARATION.search(statement.head) else ():
-            callers.setdefault(called, set()).update(statement.names)
-    test_targets, pending = (set(tested_names), list(tested_names))  # and their indirect callers
+        if _LAZY_DECLARATION.search(statement.head):
+            for called in _callees(statement):
+                callers.setdefault(called, set()).update(statement.names)
+    # The tested functions, and all that call them directly or indirectly, such as the answer's own runTests().
+    test_targets, pending = set(tested_names), list(tested_names)
     while pending:
         new = callers.pop(pending.pop(), set()) - test_targets
         test_targets |= new
@@ -104,10 +105,11 @@ def _without_examples(answer: str, parts: ProgramParts) -> str:
     def is_example(item: Declaration) -> bool:
         if _LAZY_DECLARATION.search(item.head) or item.names & tested_names:
             return False
-        is_call = not test_targets.isdisjoint(_callees(item)) or not results.isdisjoint(identifiers(item.text, LEXER))
-        if is_call:
+        calls_tested_code = not test_targets.isdisjoint(_callees(item))  # const sum = add(1, 2);
+        if calls_tested_code or not results.isdisjoint(identifiers(item.text, LEXER)):  # console.log(sum);
             results.update(item.names)
-        return is_call or _EXIT.match(item.head) is not None
+            return True
+        return _EXIT.match(item.head) is not None
 
     return remove_declarations(answer, LEXER, is_example)
 
@@ -120,8 +122,8 @@ def use_require(source: str) -> str:
     """`source` with ``require`` instead of ``import``, which is only allowed at the top level of a module."""
 
     def require(match: re.Match[str]) -> str:
-        members = re.sub(r"\s+as\s+", ": ", match["some"] or "")
-        names = ", ".join(f"{binding} = require({match['module']})" for binding in (match["what"], members) if binding)
+        members = re.sub(r"\s+as\s+", ": ", match["members"] or "")  # "{ a as b }" -> "{ a: b }"
+        names = ", ".join(f"{target} = require({match['module']})" for target in (match["binding"], members) if target)
         return f"const {names}" if names else f"require({match['module']})"
 
     return _IMPORT.sub(require, source)
@@ -142,9 +144,9 @@ def run_tests(script: str) -> tuple[str, ...]:
     return "{node}", *NODE_RUN, "-e", _LAUNCHER_SCRIPT, "{main}", script
 
 
-def _join(parts: ProgramParts) -> Program:
-    script, name = join_script(replace(parts, answer=use_require(parts.answer)))
-    return Program(script, SourceNames("main.js", name))
+def _join_with_tests(parts: ProgramParts) -> Program:
+    script, global_name = join_script(replace(parts, answer=use_require(parts.answer)))
+    return Program(script, SourceNames("main.js", main=global_name))  # `_LAUNCHER_SCRIPT` gets it as {main}
 
 
 NODE = CompiledLanguage(
@@ -152,14 +154,14 @@ NODE = CompiledLanguage(
     names=_names,
     tools=(Tool("node", "apt install nodejs"),),
     compile=("{node}", "--check", "{flags}", "{source}"),
-    product="",
+    product="",  # nothing is built: the source itself is run
     run=("{node}", *NODE_RUN, "{source}"),
     self_test='console.log("ready");\n',
-    tests=JoinedTests(_join, FAILED_ASSERTION, run=run_tests("./main.js")),
+    tests=JoinedTests(_join_with_tests, FAILED_ASSERTION, run=run_tests("./main.js")),
     parses_before_running=True,
     compile_env=_ENV,
     run_env=_ENV,
-    address_space=False,
+    address_space=False,  # do not limit virtual memory: V8 reserves far more than it uses
     non_heap_mb=64,
 )
 

@@ -20,7 +20,7 @@ def _add_opening_tag(source: str) -> str:
     return source if _OPENING_TAG.search(source) else f"<?php {source}"
 
 
-def _join(parts: ProgramParts) -> Program:
+def _join_with_tests(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_OUTER_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
     parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(_LEXER)
     if parts.is_completion:
@@ -36,13 +36,15 @@ PHP = CompiledLanguage(
     names="main.php",
     tools=(Tool("php", "apt install php-cli"),),
     compile=("{php}", *_TO_STDERR, "{flags}", "-l", "{source}"),
-    product="",
+    product="",  # nothing is built: the source itself is run
     complete=_add_opening_tag,
     run=("{php}", *_TO_STDERR, "-d", "memory_limit=-1", "-d", "zend.assertions=1", "{source}"),
     self_test='echo "ready\\n";\n',
-    tests=JoinedTests(_join, re.compile(rb"AssertionError|Uncaught Exception: Test failed")),
+    tests=JoinedTests(
+        _join_with_tests, failed_assertion=re.compile(rb"AssertionError|Uncaught Exception: Test failed")
+    ),
     parses_before_running=True,
-    address_space=False,
+    address_space=False,  # limit only the resident memory, not the virtual memory
 )
 
 TOOLCHAINS = {"php": PHP}

@@ -37,13 +37,10 @@ fn main() {result} {{ let ended = {tests}(); {std}::println!("{marker}"); ended 
 
 
 def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
-    """The complete program, whose ``main`` calls the ``main`` of the tests, or else each ``#[test]`` function.
-
-    `has_crates` says whether crates other than the standard ones are available.
-    """
+    """The complete program, whose ``main`` calls the ``main`` of the tests, or else each ``#[test]`` function."""
     crates = {match[1] for match in _USE.finditer(parts.prompt)}.difference(_STANDARD_CRATES)
     crates_in_tests = crates.intersection(_PATH_PREFIX.findall(RUST.mask_literals(parts.tests)))
-    if crates_in_tests and not has_crates:
+    if crates_in_tests and not has_crates:  # without cargo, only the standard crates are available
         raise JudgeError(f"the tests need crates, which rustc alone has not: {', '.join(sorted(crates_in_tests))}")
     parts = parts.normalized(RUST)
     answer = _answer_source(parts)
@@ -53,10 +50,10 @@ def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
         raise JudgeError("the tests have no main function, and no #[test]")
     start, brace, _ = main
     name, std = parts.secret_name("halo_forge_tests"), parts.secret_name("halo_forge_std")
-    result = "".join(tests[start:brace].partition("->")[1:])  # "-> Result<…>", if main has a return type
-    tests = f"{tests[:start]}fn {name}() {result}{tests[brace:]}"
+    return_type = "".join(tests[start:brace].partition("->")[1:])  # "-> Result<…>", or empty
+    tests = f"{tests[:start]}fn {name}() {return_type}{tests[brace:]}"
     tests = _ASSERTION.sub(rf"{std}::\1!", tests)  # qualified, so that the answer can't shadow the macro
-    end = _MAIN_TEMPLATE.format(marker=parts.marker, tests=name, std=std, result=result)
+    end = _MAIN_TEMPLATE.format(marker=parts.marker, tests=name, std=std, result=return_type)
     return Program(f"{answer}\n{tests}{end}", SourceNames("main.rs"))
 
 
@@ -65,26 +62,27 @@ def _with_main(tests: str) -> str:
     calls = []
     for declaration in declarations(tests, RUST):
         module = _MODULE.match(declaration.head)
-        for attributes, function, result in _TEST.findall(declaration.text):
+        for attributes, function, return_type in _TEST.findall(declaration.text):
             name = function if module is None else f"{module[1]}::{function}"
             if "#[test]" not in attributes:
                 continue
             if "should_panic" in attributes:
                 calls.append(f"assert!(std::panic::catch_unwind(|| {{ {name}(); }}).is_err());")
             else:
-                calls.append(f"assert!({name}().is_ok());" if "->" in result else f"{name}();")
+                calls.append(f"assert!({name}().is_ok());" if "->" in return_type else f"{name}();")
     if not calls:
         return tests
+    # Outside test mode rustc drops tests, so make them ordinary functions: "#[test] fn a() {" becomes "pub fn a(){".
     tests = tests.replace("#[cfg(test)]", "")
     tests = _TEST.sub(lambda match: f"pub fn {match[2]}(){match[3]}{{" if "#[test]" in match[1] else match[0], tests)
     return f"{tests}\nfn main() {{ {' '.join(calls)} }}\n"
 
 
 def _answer_source(parts: ProgramParts) -> str:
-    prompt = _without_unused_crates(parts.prompt, parts.continued, parts.prompt)
+    prompt = _without_unused_crates(parts.prompt, program=parts.prompt_and_answer, prompt=parts.prompt)
     if parts.is_completion:
         return RUST.remove_function("".join(replace(parts, prompt=prompt).complete_function(RUST)), _MAIN)
-    answer = _without_unused_crates(parts.answer, parts.answer, parts.prompt)
+    answer = _without_unused_crates(parts.answer, program=parts.answer, prompt=parts.prompt)
     # Import the prompt's names with a glob, so that the answer's own imports and definitions take precedence.
     uses = prompt_imports(prompt, answer, ("use ",)).replace("use ", "pub use ")
     module = parts.secret_name("halo_forge_prompt")
@@ -97,8 +95,9 @@ def _without_unused_crates(text: str, program: str, prompt: str) -> str:
     used = identifiers(_USE.sub("", program), RUST)
 
     def keep_if_used(match: re.Match[str]) -> str:
-        is_used = not used.isdisjoint((match[1], *re.findall(r"\w+", match[2])))
-        return match[0] if is_used or match[1] in _STANDARD_CRATES or match[0] not in prompt else ""
+        statement, crate, rest = match[0], match[1], match[2]
+        is_used = not used.isdisjoint((crate, *re.findall(r"\w+", rest)))
+        return statement if is_used or crate in _STANDARD_CRATES or statement not in prompt else ""
 
     return _USE.sub(keep_if_used, text)
 

@@ -14,10 +14,10 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 _REQUIRE = re.compile(r"^[ \t]*declare\s+(?:var|const|let|function)\s+require\b[^\n]*$", re.M)
 
 
-def _join(parts: ProgramParts) -> Program:
+def _join_with_tests(parts: ProgramParts) -> Program:
     parts = replace(parts, tests=_REQUIRE.sub("", parts.tests), answer=_REQUIRE.sub("", parts.answer))
-    script, name = join_script(parts, "declare const {name}: any; ")
-    return Program(script, SourceNames("main.ts", name))
+    script, global_name = join_script(parts, declaration="declare const {name}: any; ")
+    return Program(script, SourceNames("main.ts", main=global_name))  # the launcher of `run_tests` gets it as {main}
 
 
 TSC = CompiledLanguage(
@@ -35,7 +35,7 @@ TSC = CompiledLanguage(
         "--moduleDetection",
         "force",
         "--typeRoots",
-        "{tsc}/../../../@types",
+        "{tsc}/../../../@types",  # from node_modules/typescript/bin/tsc to node_modules/@types
         "--types",
         "node",
         "{flags}",
@@ -45,10 +45,10 @@ TSC = CompiledLanguage(
     product="made/main.js",
     run=("{node}", *NODE_RUN, "made/main.js"),
     self_test='import * as fs from "fs";\nconst word: string = "ready\\n";\nfs.writeSync(1, word);\n',
-    tests=JoinedTests(_join, FAILED_ASSERTION, run=run_tests("./made/main.js")),
+    tests=JoinedTests(_join_with_tests, FAILED_ASSERTION, run=run_tests("./made/main.js")),
     compile_env={**NODE.compile_env, "GOMAXPROCS": "2"},
     run_env=NODE.run_env,
-    address_space=False,
+    address_space=False,  # do not limit virtual memory: V8 reserves far more than it uses
     non_heap_mb=NODE.non_heap_mb,
 )
 
