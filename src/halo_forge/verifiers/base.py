@@ -103,23 +103,19 @@ class JudgeContext:
         return own_interpreter() if self.python is None else self.python
 
     def run(self, command: Command) -> Execution:
-        """Run a command in the sandbox.
-
-        Raises:
-            JudgeError: the sandbox failed, or the machine ran out of something.
-        """
-        return self.sandbox.run(
-            command if command.zygote else replace(command, zygote=executor(command.read_only, command.hidden))
-        )
+        """Run a command in the sandbox. Raises JudgeError if the sandbox fails, or the machine lacks a resource."""
+        if not command.zygote:  # forking a prestarted process is faster than starting a new sandbox
+            command = replace(command, zygote=executor(command.read_only, command.hidden))
+        return self.sandbox.run(command)
 
     def flags(self, default: tuple[str, ...]) -> tuple[str, ...]:
         """The user's compiler flags, or `default` if there are none."""
         return default if self.compile_flags is None else self.compile_flags
 
     def compile_limits(self, *, address_space: bool = True) -> ResourceLimits:
-        """The resource limits for a compiler.
+        """The resource limits for a compiler. `address_space` says whether the memory limit also caps virtual memory.
 
-        The stack is large only if `address_space` is not limited, because large stacks would leave no room for threads.
+        If it does, the stack is small, because large stacks would leave no room for threads.
         """
         memory_mb = self.limits.compile_memory_mb
         return ResourceLimits(
@@ -140,7 +136,7 @@ class JudgeContext:
 
         Args:
             source: if it mentions threads, the address space is not limited, because their stacks reserve much of it.
-            address_space: see `ResourceLimits`.
+            address_space: whether the memory limit also caps virtual memory; see `ResourceLimits`.
             stack_mb: see `ResourceLimits`. The default is most of the memory, or 8 MB without a `source`.
         """
         limits = problem.limits.apply(self.limits)
@@ -164,15 +160,10 @@ Workshop = JudgeContext  # older plug-ins import this name
 
 
 class VerdictBuilder:
-    """Builds the verdict on one sample and measures how long judging it took.
-
-    Attributes:
-        warned: whether the compiler printed a warning; set once the sample has compiled.
-        answer: the sample's text.
-    """
+    """Builds the verdict on one sample and measures how long judging it took."""
 
     def __init__(self, sample: Sample) -> None:
-        self.warned: bool | None = None
+        self.warned: bool | None = None  # whether the compiler printed a warning; set once the sample has compiled
         self.answer = sample.text
         self._sample = sample
         self._started = time.monotonic()
@@ -236,7 +227,8 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
     # Memory use does not count after a stack overflow, because Java needs several times the size of a deep stack to
     # unwind it.
     nearly_full = (execution.peak_rss_mb or 0.0) >= _NEARLY_FULL * limits.memory_mb
-    if says_out_of_memory or (nearly_full and not any(hint in execution.stderr for hint in _STACK_OVERFLOW_MESSAGES)):
+    filled_heap = nearly_full and not any(hint in execution.stderr for hint in _STACK_OVERFLOW_MESSAGES)
+    if says_out_of_memory or filled_heap:
         return Outcome.MEMORY_LIMIT, f"out of memory ({limits.memory_mb} MB)\n{stderr}"
     if execution.signal is not None:
         name = _SIGNAL_NAMES.get(execution.signal, f"signal {execution.signal}")

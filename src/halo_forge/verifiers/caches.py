@@ -70,11 +70,10 @@ class HeaderCache:
             return None
         if any(not re.fullmatch(headers.flags, flag) or may_affect_linker(os.fsencode(flag)) for flag in flags):
             return None
-        has_warm_files = not toolchain.warm.is_relative_to(NO_DIRECTORY)
-        expand, precompile, fast_args = (
-            tuple(toolchain.argv(arguments, SourceNames(PREFIX_HEADER), template.limits))
-            for arguments in (headers.expand, headers.precompile, headers.fast_args if has_warm_files else ())
-        )
+
+        fill_in = partial(toolchain.argv, names=SourceNames(PREFIX_HEADER), limits=template.limits)
+        expand, precompile = tuple(fill_in(headers.expand)), tuple(fill_in(headers.precompile))
+        fast_args = tuple(fill_in(headers.fast_args)) if toolchain.has_warm_files else ()
         compiler = os.stat(toolchain.tools[spec.compiler])
         identity = (
             _FORMAT,
@@ -87,16 +86,13 @@ class HeaderCache:
             sorted(template.env.items()),
         )
         build = partial(build_header, template, context.run, expand, precompile)
-        return cls(build, identity, spec.compiler, fast_args, headers)
+        return cls(build, identity, name=spec.compiler, fast_args=fast_args, settings=headers)
 
     @contextmanager
     def lease(self, includes: bytes) -> Iterator[Path | None]:
         """The directory of a precompiled header, which is not removed while the context is open.
 
-        ``None`` if there are no `includes` or the header is not available.
-
-        Raises:
-            Cancelled: the run was cancelled while the header was built.
+        ``None`` if there are no `includes` or the header is not available. A build may raise `Cancelled`.
         """
         if not includes:
             yield None
@@ -129,15 +125,16 @@ class HeaderCache:
                 return None
             self._up_to_date.add(directory)
         with suppress(OSError):  # the cache may belong to a different user
-            os.utime(directory)
+            os.utime(directory)  # mark it as recently used, for `evict`
         return lock
 
     def _is_worth_building(self, includes: bytes) -> bool:
         """Whether to build a header now. True at most once per header, so that no thread repeats or retries a build."""
         with self._mutex:
             self._uses[includes] += 1
-            should_build = len(self._tried) < self.settings.eager or self._uses[includes] >= self.settings.min_uses
-            if includes in self._tried or not should_build:
+            is_among_first_headers = len(self._tried) < self.settings.eager
+            is_needed_often = self._uses[includes] >= self.settings.min_uses
+            if includes in self._tried or not (is_among_first_headers or is_needed_often):
                 return False
             self._tried.add(includes)
             return True
@@ -146,11 +143,8 @@ class HeaderCache:
 def cached_files(name: str, identity: str, command: Command, run: Callable[[Command], Execution]) -> Path:
     """The cached directory of files that `command` returns as a tar file, built if it does not exist yet.
 
-    `NO_DIRECTORY` if the cache is switched off or the files can't be built.
-
-    Args:
-        name: the toolchain's name.
-        identity: everything that the files depend on.
+    `NO_DIRECTORY` if the cache is switched off or the files can't be built. `name` is the toolchain's name, and
+    `identity` is everything that the files depend on.
     """
     if not speedups_enabled():
         return NO_DIRECTORY
@@ -179,6 +173,7 @@ def _build(command: Command, run: Callable[[Command], Execution], directory: Pat
 
 def _make_readable(member: tarfile.TarInfo) -> tarfile.TarInfo:
     """Make an archive member, which may be a link to a tool, readable for everybody and owned by the current user."""
-    member.mode = 0o755 if member.isdir() or member.mode & 0o100 else 0o644
+    is_executable = member.mode & 0o100
+    member.mode = 0o755 if member.isdir() or is_executable else 0o644
     member.uid, member.gid, member.uname, member.gname = os.geteuid(), os.getegid(), "", ""
     return member

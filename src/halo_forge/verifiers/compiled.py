@@ -54,11 +54,7 @@ _SUBPROCESS_KILLED = re.compile(
 
 
 class CompileError(Exception):
-    """The source does not compile; the message is the compiler's output.
-
-    Attributes:
-        killed_by: the limit that the compiler exceeded, if any.
-    """
+    """The source does not compile. The message is the compiler's output, and `killed_by` any limit that it hit."""
 
     def __init__(self, message: str, killed_by: KilledBy | None = None) -> None:
         super().__init__(message)
@@ -101,9 +97,10 @@ class CompiledVerifier:
             raise ToolchainError(f"{spec.compiler} does not work in the sandbox: {error}") from error
         if not verdict.passed:
             flags = self.context.compile_flags
-            cause = (
-                f"install it with: {spec.tools[0].install}" if flags is None else f"--compile-flags {' '.join(flags)}"
-            )
+            if flags is None:
+                cause = f"install it with: {spec.tools[0].install}"
+            else:
+                cause = f"--compile-flags {' '.join(flags)}"
             reason = next(iter(verdict.detail.splitlines()), "")
             raise ToolchainError(f"{spec.compiler} fails on a small correct program: {reason} ({cause})")
 
@@ -121,26 +118,26 @@ class CompiledVerifier:
         has_tests = problem.test_style is TestStyle.PROGRAM
         is_interactive = problem.test_style is TestStyle.INTERACTIVE
         marker = secrets.token_hex(16)
-        stdin: str | None = ""
+        first_stdin: str | None = ""  # for `_build`, which may run the program early; None forbids that
         if has_tests:
             toolchain = toolchain.for_tests()
             program = toolchain.spec.tests.join(ProgramParts.of(problem, sample, code, marker))
         else:
             source = toolchain.spec.complete(problem.program_of(code, sample.form))
             program = Program(source, toolchain.spec.names_for(source))
-            stdin = problem.cases[0].stdin if problem.cases and toolchain.spec.run and not is_interactive else None
+            runs_cases = problem.cases and toolchain.spec.run and not is_interactive
+            first_stdin = problem.cases[0].stdin if runs_cases else None
         spec = toolchain.spec
         limits = run_limits(self.context, spec, problem, program.source)
         try:
-            run, files, builder.warned = self._build(toolchain, program, stdin, limits)
+            run, files, builder.warned = self._build(toolchain, program, first_stdin, limits)
         except CompileError as error:
             if has_tests and (reason := self._error_in_tests(toolchain, problem)):
                 raise JudgeError(f"the tests of the problem do not compile with any answer: {reason}") from error
             errors = str(error)
-            if has_tests and problem.wants_errors:
-                errors = safe_errors.shared_error_lines(
-                    errors, self._errors_without_tests(toolchain, problem, sample, code)
-                )
+            if has_tests and problem.wants_errors:  # the model will read `errors`, which must not quote hidden tests
+                without_tests = self._errors_without_tests(toolchain, problem, sample, code)
+                errors = safe_errors.shared_error_lines(errors, without_tests)
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=errors)
         if has_tests:
             execution = run("")
@@ -163,7 +160,8 @@ class CompiledVerifier:
 
     def _errors_without_tests(self, toolchain: Toolchain, problem: Problem, sample: Sample, code: str) -> str:
         """The compiler's messages for the answer joined with empty tests, so that they can't quote the real tests."""
-        closing = "}\n" if split_tests(str(problem.tests))[0] else ""
+        tests_close_function, _ = split_tests(str(problem.tests))
+        closing = "}\n" if tests_close_function else ""
         parts = replace(ProgramParts.of(problem, sample, code, "unused"), tests=closing + toolchain.spec.tests.empty)
         try:
             program = toolchain.spec.tests.join(parts)
@@ -187,7 +185,7 @@ class CompiledVerifier:
                 self.compile(toolchain, program.names, _source_files(program))
                 self._test_errors[problem.hash] = ""
             except CompileError as error:
-                if error.killed_by is not None:
+                if error.killed_by is not None:  # a limit proves no error in the tests, so cache nothing
                     return ""
                 self._test_errors[problem.hash] = str(error).partition("\n")[0]
         return self._test_errors[problem.hash]
@@ -202,8 +200,8 @@ class CompiledVerifier:
         if warm is None:
             return toolchain
         names = spec.names_for(warm.source)
-        builder = replace(toolchain, spec=replace(spec, compile=warm.compile, product=warm.product))
-        command = self._compile_command(builder, names, {names.source: warm.source.encode()})
+        warm_up_toolchain = replace(toolchain, spec=replace(spec, compile=warm.compile, product=warm.product))
+        command = self._compile_command(warm_up_toolchain, names, {names.source: warm.source.encode()})
         tools, versions = sorted(toolchain.tools.items()), sorted(toolchain.versions.items())
         identity = repr((warm, tools, versions, sorted(command.env.items()), c_library()))
         directory = cached_files(spec.compiler, identity, command, self.context.run)
@@ -211,24 +209,26 @@ class CompiledVerifier:
         return replace(toolchain, read_only=read_only, warm=directory / warm.product)
 
     def _build(
-        self, toolchain: Toolchain, program: Program, stdin: str | None, limits: ResourceLimits
+        self, toolchain: Toolchain, program: Program, first_stdin: str | None, limits: ResourceLimits
     ) -> tuple[Callable[[str], Execution], dict[str, bytes], bool]:
         """Compile a program. Return a function that runs it with an input, its files, and whether the compiler warned.
 
-        A language with `parses_before_running` is run on `stdin` before it is compiled: a successful run proves the
-        syntax correct. The function then returns that first run.
+        A language with `parses_before_running` is run on `first_stdin` before it is compiled: a successful run proves
+        the syntax correct. The function's first call then returns that run.
         """
         names, files, warned = program.names, _source_files(program), False
         first_run: list[Execution] = []  # the run that was made before compiling, until `run` has returned it
 
         def run(stdin: str) -> Execution:
-            return (
-                first_run.pop() if first_run else self.context.run(run_command(toolchain, names, files, stdin, limits))
-            )
+            if first_run:
+                return first_run.pop()
+            return self.context.run(run_command(toolchain, names, files, stdin, limits))
 
-        if toolchain.spec.parses_before_running and stdin is not None and not toolchain.spec.flags:
-            first_run.append(run(stdin))
-        if not first_run or first_run[0].killed_by is not None or first_run[0].exit_code != 0:
+        # Flags go only to the syntax check, so with flags it is never skipped.
+        if toolchain.spec.parses_before_running and first_stdin is not None and not toolchain.spec.flags:
+            first_run.append(run(first_stdin))
+        syntax_is_proven = first_run and first_run[0].killed_by is None and first_run[0].exit_code == 0
+        if not syntax_is_proven:
             files, warned = self.compile(toolchain, names, files)
         return run, files, warned
 
@@ -239,11 +239,7 @@ class CompiledVerifier:
     def compile(
         self, toolchain: Toolchain, names: SourceNames, files: dict[str, bytes]
     ) -> tuple[dict[str, bytes], bool]:
-        """The files needed to run the program, and whether the compiler warned.
-
-        Raises:
-            CompileError: the source does not compile.
-        """
+        """The files needed to run the program, and whether the compiler warned. Raises `CompileError` on failure."""
         spec = toolchain.spec
         command = self._compile_command(toolchain, names, files)
         execution = self._compile_fast(toolchain, names, command) or self._compile_normally(toolchain, command)
@@ -259,11 +255,12 @@ class CompiledVerifier:
                 raise CompileError(f"the compiler {exceeded}\n{output}", execution.killed_by)
             raise CompileError(output or failed[1])
         warned = _WARNING.search(execution.stderr + execution.stdout) is not None
-        if not spec.product:
+        if not spec.product:  # the source was only checked
             return files, warned
         if not execution.result:
             raise CompileError(f"{spec.compiler} made no program of it\n{output}")
-        return {_ARCHIVE if spec.product.endswith("/") else spec.product: execution.result}, warned
+        file_name = _ARCHIVE if spec.product.endswith("/") else spec.product  # a directory comes as a tar file
+        return {file_name: execution.result}, warned
 
     def _compile_fast(self, toolchain: Toolchain, names: SourceNames, command: Command) -> Execution | None:
         """Compile with precompiled headers, if available; ``None`` if that might change the result."""
@@ -283,13 +280,14 @@ class CompiledVerifier:
             return None
         if execution.exit_code == 0:
             return execution if execution.result else None
-        return execution if execution.exit_code == 1 and mentions_only(names.source, execution.stderr) else None
+        is_error_in_source = execution.exit_code == 1 and mentions_only(names.source, execution.stderr)
+        return execution if is_error_in_source else None
 
     def _compile_normally(self, toolchain: Toolchain, command: Command) -> Execution:
         spec = toolchain.spec
         execution = self.context.run(command)
         if _subprocess_was_killed(execution):
-            execution = self.context.run(command)
+            execution = self.context.run(command)  # retry once
             # A sample can fake the message, but the self-test program does not, so it shows whether the kill is real.
             names = spec.names_for(spec.self_test)
             self_test = self._compile_command(toolchain, names, {names.source: spec.self_test.encode()})
@@ -300,7 +298,7 @@ class CompiledVerifier:
     def _compile_command(self, toolchain: Toolchain, names: SourceNames, files: Mapping[str, bytes]) -> Command:
         spec = toolchain.spec
         limits = self.context.compile_limits(address_space=False)  # linkers have threads
-        if spec.warm is not None and toolchain.warm.is_relative_to(NO_DIRECTORY):
+        if spec.warm is not None and not toolchain.has_warm_files:
             limits = replace(limits, cpu_s=limits.cpu_s + spec.warm.cpu_s_without)
         script = _RUN_COMPILER
         if spec.product:
@@ -330,7 +328,7 @@ def run_command(
     argv = toolchain.argv(spec.run, names, limits)
     if _ARCHIVE in files:
         argv = ["/bin/sh", "-c", _UNPACK_AND_RUN, "run", *argv]
-    needs_tools = spec.run[0].startswith("{")
+    needs_tools = spec.run[0].startswith("{")  # "{node}", as opposed to "./program"
     return Command(
         argv=tuple(argv),
         limits=limits,
@@ -355,7 +353,7 @@ def _outcome_of_tests(
             return Outcome.ACCEPTED, ""
         return Outcome.RUNTIME_ERROR, "the program ended before its tests did"
     outcome, detail = failed
-    ended_itself = execution.signal in (None, signal.SIGABRT)
+    ended_itself = execution.signal in (None, signal.SIGABRT)  # C's assert aborts
     output = execution.stdout + b"\n" + execution.stderr
     if outcome is Outcome.RUNTIME_ERROR and ended_itself and spec.tests.failed_assertion.search(output):
         return Outcome.WRONG_ANSWER, f"{detail}\n{execution.stdout.decode(errors='replace')}"

@@ -29,14 +29,10 @@ _FAILURE_OUTCOMES = frozenset(Outcome) - {Outcome.ACCEPTED, Outcome.JUDGE_ERROR}
 
 @dataclass(frozen=True, slots=True)
 class CustomVerifier:
-    """Judges problems that have their own test command, in any language.
-
-    Attributes:
-        tools: returns the directories and the search path of the tools that commands may use, see `installed_tools`.
-    """
+    """Judges problems that have their own test command, in any language."""
 
     context: JudgeContext
-    tools: Callable[[], tuple[tuple[Path, ...], str]]
+    tools: Callable[[], tuple[tuple[Path, ...], str]]  # returns the directories and the PATH of the installed tools
     name = NAME
     languages = frozenset(Language)
 
@@ -53,22 +49,24 @@ class CustomVerifier:
             return builder.build(code.outcome, compiled=False, detail=code.detail)
         limits = self._limits(problem)
         source = problem.program_of(code, sample.form)
-        execution = self.context.run(_command(problem, sample, source, limits, self.context.interpreter, *self.tools()))
+        python = self.context.interpreter
+        tool_directories, search_path = self.tools()
+        execution = self.context.run(_command(problem, sample, source, limits, python, tool_directories, search_path))
         outcome, detail = _outcome(execution, limits)
         report = _report(execution)
         passed, total = report.get("tests_passed"), report.get("tests_total")
         if type(passed) is not int or type(total) is not int or not 0 <= passed <= total:
             passed = total = None
-        if outcome in (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR):
+        if outcome in (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR):  # the report may name another kind of failure
             outcome = next((kind for kind in _FAILURE_OUTCOMES if kind.value == report.get("outcome")), outcome)
             detail = f"{report.get('detail', '')}\n{detail}"
         if outcome is Outcome.ACCEPTED and passed != total:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
         compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.BAD_EDIT)
         # The command's output mixes text from the answer with text from the hidden tests, so it can't be shown.
-        errors = (
-            safe_errors.safe_exception_text(detail, problem.program_of(sample.text)) if problem.wants_errors else None
-        )
+        errors = None
+        if problem.wants_errors:
+            errors = safe_errors.safe_exception_text(detail, problem.program_of(sample.text))
         return builder.build(
             outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total, errors=errors
         )
@@ -84,7 +82,7 @@ class CustomVerifier:
             file_mb=compiler.file_mb,
             tmp_mb=compiler.tmp_mb,
             processes=compiler.processes if overrides.processes is None else overrides.processes,
-            address_space=False,
+            address_space=False,  # not limited: the command may start a runtime that reserves far more than it uses
             stack_mb=compiler.stack_mb,
         )
 
@@ -130,7 +128,8 @@ def _outcome(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str
         raise JudgeError(f"the command of the problem could not be started: {output}")
     if execution.killed_by is None and execution.exit_code == _WRONG_ANSWER_STATUS:
         return Outcome.WRONG_ANSWER, output
-    return failed[0], f"{failed[1]}\n{execution.stdout.decode(errors='replace')}"
+    outcome, detail = failed
+    return outcome, f"{detail}\n{execution.stdout.decode(errors='replace')}"
 
 
 def _report(execution: Execution) -> JSONObject:

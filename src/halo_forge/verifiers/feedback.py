@@ -33,9 +33,9 @@ _RANDOM_PARTS = re.compile(r"(?<=\w)_[0-9a-f]{16}(?![0-9a-f])| at 0x[0-9a-f]+(?=
 
 def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback = Feedback.ERRORS) -> str:
     """The feedback message for a sample that failed, at most `MAX_BYTES` long."""
-    errors = _full_details(problem, verdict) if kind is Feedback.FULL else verdict.errors or ""
+    errors = _full_details(problem, verdict) if kind is Feedback.FULL else (verdict.errors or "")
     outcome = _OUTCOME_MESSAGES.get(verdict.outcome, "Your answer fails.")
-    function = None if problem.work is None else problem.work.function_name
+    function = None if problem.work is None else problem.work.function_name  # in a repository's problem
     if verdict.outcome is Outcome.NO_CODE and function is not None:  # the answer may contain other code
         outcome = f"Your answer does not define `{function}`."
     parts = (
@@ -62,7 +62,7 @@ def _full_details(problem: Problem, verdict: Verdict) -> str:
         return verdict.detail
     case = problem.cases[verdict.case - 1]
     if problem.interactor is not None:  # only the interactor reads the case and the program's output
-        return f"{verdict.detail}\n\n{example(case.stdin, None, None)}"
+        return f"{verdict.detail}\n\n{example(case.stdin, expected=None, actual=None)}"
     return f"{verdict.detail}\n\n{example(case.stdin, case.expected_output, verdict.stdout)}"
 
 

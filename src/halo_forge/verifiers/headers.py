@@ -88,20 +88,21 @@ def build_header(
             raise JudgeError(lines[0] if lines else f"exit status {execution.exit_code}")
         return execution
 
+    # The marks delimit the second pass. __COUNTER__ gives 0 and then 1 there, unless a header uses it too.
     twice = includes + _SECOND_MARK + b" __COUNTER__\n" + includes + _END_MARK + b" __COUNTER__\n"
     expanded = compile(("/bin/sh", "-c", _PREPROCESS_AND_LIST, "compile", RESULT_FD, *expand), {TWICE: twice})
     if not is_idempotent(expanded.result):
         raise JudgeError("including it again makes a difference")
     # A make rule that lists the source itself and all headers.
     header_paths = expanded.stdout.decode(errors="surrogateescape").replace("\\\n", " ").partition(":")[2].split()
-    if any("\\" in path or "$" in path for path in header_paths):
+    if any("\\" in path or "$" in path for path in header_paths):  # make's escapes, which we do not decode
         raise JudgeError("a header has a strange name")
     headers = [_file_fingerprint(path) for path in header_paths if os.path.isabs(path)]
     precompiled = compile((*precompile, *TO_RESULT), {PREFIX_HEADER: includes}).result
     if not precompiled.startswith(_MAGIC):
         raise JudgeError("the compiler made no precompiled header of it")
-    record = json.dumps({"size": len(precompiled), "read": headers}).encode()
-    for name, content in {PREFIX_HEADER: includes, _GCH_FILE: precompiled, _MANIFEST_FILE: record}.items():
+    manifest = json.dumps({"size": len(precompiled), "read": headers}).encode()
+    for name, content in {PREFIX_HEADER: includes, _GCH_FILE: precompiled, _MANIFEST_FILE: manifest}.items():
         (directory / name).write_bytes(content)
         (directory / name).chmod(0o644)
     directory.chmod(0o755)  # compilers run as a different user
@@ -117,15 +118,18 @@ def is_idempotent(expanded: bytes) -> bool:
     if not second_mark or not end_mark:
         return False  # a header uses __COUNTER__
     if not all(_MACRO.match(line) for line in second.splitlines() if line.strip()):
-        return False
+        return False  # the second pass produces more than #define and #undef
     first_pass = _definitions(first)
     return all(first_pass.get(name) == text for name, text in _definitions(second).items() if name != _IGNORED_MACRO)
 
 
 def _definitions(expanded: bytes) -> dict[bytes, bytes | None]:
     """The last definition of each macro; ``None`` if the macro was undefined again."""
-    macros = ((line, _MACRO.match(line)) for line in expanded.splitlines())
-    return {macro[1]: line if line.startswith(b"#define") else None for line, macro in macros if macro is not None}
+    definitions = {}
+    for line in expanded.splitlines():
+        if macro := _MACRO.match(line):
+            definitions[macro[1]] = line if line.startswith(b"#define") else None
+    return definitions
 
 
 def _file_fingerprint(path: str) -> list[str | int]:
@@ -182,7 +186,7 @@ def leading_includes(source: bytes) -> bytes:
             at_line_start = at_line_start or b"\n" in space[0]
             offset = space.end()
         if at_line_start and (match := _INCLUDE.match(source, offset)):
-            if b".." in match[1]:
+            if b".." in match[1]:  # <../x.h> may lead out of the include directories
                 break
             names.append(match[1])
         elif not (match := _LINE_COMMENT.match(source, offset) or _COMMENT.match(source, offset)):
@@ -192,10 +196,10 @@ def leading_includes(source: bytes) -> bytes:
     return b"".join(b"#include <%s>\n" % name for name in names)
 
 
-def mentions_only(source: str, message: bytes) -> bool:
-    """Whether a compiler's message is only about lines of `source` and mentions neither a header nor the linker.
+def mentions_only(source_name: str, message: bytes) -> bool:
+    """Whether a compiler's message is only about lines of that file, and mentions neither a header nor the linker.
 
     Such a message does not depend on whether the headers were precompiled.
     """
-    line = re.compile(rb"%s:.*|%s|%s" % (re.escape(source.encode()), _QUOTED_SOURCE, _TERMINATED))
-    return bool(message) and all(line.fullmatch(text_line) for text_line in message.removesuffix(b"\n").split(b"\n"))
+    allowed = re.compile(rb"%s:.*|%s|%s" % (re.escape(source_name.encode()), _QUOTED_SOURCE, _TERMINATED))
+    return bool(message) and all(allowed.fullmatch(line) for line in message.removesuffix(b"\n").split(b"\n"))

@@ -64,7 +64,7 @@ _COMPLEX = re.compile(
 
 Equal = Callable[[bytes, bytes], bool]
 Failure = tuple[Outcome, str]
-Decide = Callable[[Case, bytes], Failure | None]  # says why an output is wrong; None if it is right
+OutputCheck = Callable[[Case, bytes], Failure | None]  # says why an output is wrong; None if it is right
 
 
 class CheckerError(JudgeError):
@@ -88,6 +88,7 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
         case Match.TOKENS:
             return _first_difference("word", expected_bytes.split(), actual.split(), equal)
         case Match.NUMERIC:
+            # Each comparison is built on the one before: of one word, of the words of a line, and with complex numbers.
             equal_numbers = partial(_equal_numbers, equal, Decimal(comparison.tolerance))
             equal_words = partial(_equal_words, equal_numbers)
             equal_lines = partial(_equal_with_complex, equal_words)
@@ -130,7 +131,7 @@ def _equal_with_complex(equal: Equal, expected: bytes, actual: bytes) -> bool:
     if equal(expected, actual):
         return True
     numbers = (number for line in (expected, actual) for number in _COMPLEX.finditer(line))
-    if not any(number["real"] for number in numbers):
+    if not any(number["real"] for number in numbers):  # "2i" alone is a number with a unit, which `equal` has compared
         return False
     return equal(_COMPLEX.sub(_as_pair, expected), _COMPLEX.sub(_as_pair, actual))
 
@@ -157,7 +158,7 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
     for number, other, following_text in zip(expected[1::2], actual[1::2], expected[2::2], strict=True):
         # Integers followed by a letter must be equal, because they may be part of a name (``12ab``).
         is_name = following_text[:1].isalpha() and number.isdigit() and other.isdigit()
-        if not _near(number, other, Decimal() if is_name else tolerance):
+        if not _near(number, other, Decimal(0) if is_name else tolerance):
             return False
     return True
 
@@ -205,7 +206,7 @@ def _equal_decimals(equal: Equal, expected: bytes, actual: bytes) -> bool:
     if equal(expected, actual):
         return True
     are_numbers = all(map(_NUMBER.fullmatch, [*expected.split(), *actual.split()]))
-    return are_numbers and _equal_words(partial(_near, tolerance=Decimal()), expected, actual)
+    return are_numbers and _equal_words(partial(_near, tolerance=Decimal(0)), expected, actual)
 
 
 def _lines(text: bytes) -> list[bytes]:
@@ -228,14 +229,13 @@ def run_cases(
     limits: ResourceLimits,
     run: Callable[[Case], Execution],
     builder: VerdictBuilder,
-    decide: Decide | None = None,
+    checker: OutputCheck | None = None,
 ) -> Verdict:
     """Run a compiled program on the problem's cases with `run`, and return the verdict; see `judge_cases`.
 
-    Args:
-        decide: judges an output with the problem's checker. By default the output is compared with the expected output.
+    `checker` judges an output with the problem's checker. By default the output is compared with the expected output.
     """
-    if problem.interactor is not None or (problem.checker is not None and decide is None):
+    if problem.interactor is not None or (problem.checker is not None and checker is None):
         raise JudgeError("this verifier runs no checkers and no interactors")
 
     def compare(case: Case, output: bytes) -> Failure | None:
@@ -244,7 +244,7 @@ def run_cases(
 
     def judge(case: Case) -> tuple[Execution, Failure | None]:
         execution = run(case)
-        check_output = decide or compare
+        check_output = checker or compare
         return execution, failure(execution, limits) or check_output(case, execution.stdout)
 
     return judge_cases(problem, judge, builder)
@@ -258,8 +258,7 @@ def judge_cases(
     The cases are run in order until one hits a time limit, because the remaining cases would probably hit it too. With
     `Problem.stop_at_first_failure`, no case is run after the first failure.
 
-    Raises:
-        CheckerError: a checker gave no verdict on a case, and no case before it failed.
+    Raises `CheckerError` if a checker gives no verdict on a case, and no case before it has failed.
     """
     total = len(problem.cases)
     passed = 0

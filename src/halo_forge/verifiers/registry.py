@@ -32,11 +32,7 @@ __getattr__ = _compat.moved_names(__name__)
 
 
 class AutoVerifier:
-    """Passes each program to the verifier of its language.
-
-    Attributes:
-        versions: the tool versions of each language that was prepared.
-    """
+    """Passes each program to the verifier of its language."""
 
     name = "auto"
 
@@ -44,7 +40,7 @@ class AutoVerifier:
         """Combine verifiers; `custom` judges the problems that have their own test command."""
         self._custom = custom
         self.by_language = by_language
-        self.versions: dict[Language, Mapping[str, str]] = {}
+        self.versions: dict[Language, Mapping[str, str]] = {}  # the tool versions of each prepared language
         self._prepare_lock = threading.Lock()
 
     @property
@@ -62,7 +58,8 @@ class AutoVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         sample = reclassify_completion(problem, sample)
-        if (retargeted_problem := with_answer_language(problem, sample)) is not problem:
+        retargeted_problem = with_answer_language(problem, sample)
+        if retargeted_problem is not problem:  # the answer is in another language, and the problem allows that
             self._prepare_for_answer(retargeted_problem.language)
             problem = retargeted_problem
         verifier = self.by_language[problem.language] if problem.custom is None else self._custom
@@ -78,11 +75,7 @@ class AutoVerifier:
 
 
 class PluginVerifier:
-    """Wraps a plug-in and checks that it follows the `Verifier` protocol.
-
-    Attributes:
-        by_program: the plug-in declares that its verdicts depend only on what `program_digest` covers.
-    """
+    """Wraps a plug-in and checks that it follows the `Verifier` protocol."""
 
     def __init__(self, entry_point: EntryPoint, context: JudgeContext) -> None:
         """Load the plug-in."""
@@ -91,6 +84,7 @@ class PluginVerifier:
             self._inner: Verifier = entry_point.load()(context)
             self.name = str(self._inner.name)
             self.languages = frozenset(Language(language) for language in self._inner.languages)
+            # A plug-in may declare that its verdicts depend only on what `program_digest` covers.
             self.by_program = bool(getattr(self._inner, "by_program", False))
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
@@ -125,7 +119,7 @@ class PluginVerifier:
 AUTO, CUSTOM = "auto", custom.NAME
 
 
-TOOLCHAINS: dict[str, tuple[CompiledLanguage, ...]] = {}
+TOOLCHAINS: dict[str, tuple[CompiledLanguage, ...]] = {}  # by verifier name; "gcc" has two specs, for C and C++
 for _language in Language:
     if _language is not Language.PYTHON:  # `PythonVerifier` judges it
         for _name, _spec in import_module(f"halo_forge.verifiers.languages.{_language}").TOOLCHAINS.items():
@@ -171,7 +165,7 @@ def compiles_only(name: str) -> bool:
 
 def judges_by_program(verifier: Verifier) -> bool:
     """Whether the same program always gets the same verdict. For a plug-in, only if it declares so."""
-    return getattr(verifier, "by_program", True) is True
+    return getattr(verifier, "by_program", True) is True  # our own verifiers lack the attribute
 
 
 def verifier_names() -> list[str]:
@@ -182,8 +176,7 @@ def verifier_names() -> list[str]:
 def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
     """The verifier called `name`, for single programs. `halo_forge.tasks.registry` handles trees of files.
 
-    Raises:
-        ToolchainError: there is no such verifier, or it is a plug-in that cannot be loaded.
+    Raises ToolchainError if there is no such verifier, or it is a plug-in that cannot be loaded.
     """
     if name in VERIFIERS:
         return VERIFIERS[name](context)

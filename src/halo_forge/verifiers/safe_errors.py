@@ -98,21 +98,21 @@ _INPUT, _OUTPUT = (_LABEL.format(word) for word in ("input", "output"))
 def safe_exception_text(output: str, visible_text: str) -> str:
     """The class and the message of the exception in a program's `output`, without values; empty if there is none.
 
-    Args:
-        known: the text that the model has already seen or written. Only names that occur in it may be shown.
+    `visible_text` is what the model has already seen or written. Only names that occur in it may be shown.
     """
     if len(output) > 2 * _MAX_READ_CHARS:
         output = f"{output[:_MAX_READ_CHARS]}\n{output[-_MAX_READ_CHARS:]}"
     visible_words = {*_WORD.findall(visible_text), *_KNOWN_WORDS}
-    names = _EXCEPTIONS | {word for word in visible_words if word.endswith(("Error", "Exception"))}
-    name = next((word for word in reversed(_WORD.findall(output)) if word in names), "")
-    message_text = output.rpartition(f"{name}: ")[2].partition("\n")[0] if name else ""
-    # A string literal of the answer reveals nothing.
-    if not message_text or not any(f"{quote}{message_text}{quote}" in visible_text for quote in "\"'"):
+    known_classes = _EXCEPTIONS | {word for word in visible_words if word.endswith(("Error", "Exception"))}
+    class_name = next((word for word in reversed(_WORD.findall(output)) if word in known_classes), "")
+    message_text = output.rpartition(f"{class_name}: ")[2].partition("\n")[0] if class_name else ""
+    # A message that the answer spells out, as in raise ValueError("empty list"), reveals nothing and is kept.
+    is_visible_literal = message_text and any(f"{quote}{message_text}{quote}" in visible_text for quote in "\"'")
+    if not is_visible_literal:  # use the last of the safe messages in the output; of two that end together, the longer
         matches = [match for message in _safe_message_patterns() for match in message.finditer(output)]
         last = max(matches, key=lambda match: (match.end(), -match.start()), default=None)
         message_text = "" if last is None else _mask_unknown_names(last, visible_words)
-    return ": ".join(filter(None, (name, message_text)))
+    return ": ".join(filter(None, (class_name, message_text)))
 
 
 @functools.cache
@@ -127,7 +127,7 @@ def _safe_message_patterns() -> list[re.Pattern[str]]:
 
 def _mask_unknown_names(message: re.Match[str], visible_words: set[str]) -> str:
     text = message[0]
-    for group in range(message.re.groups, 0, -1):
+    for group in range(message.re.groups, 0, -1):  # backwards, so that earlier offsets stay valid
         if message[group] not in visible_words:
             start, end = (offset - message.start() for offset in message.span(group))
             text = f"{text[:start]}...{text[end:]}"
@@ -155,11 +155,12 @@ def is_public_case(problem: Problem, case: Case) -> bool:
 
 def _is_example(problem: Problem, case: Case) -> bool:
     """Whether the prompt shows this case, after the words "Input" and "Output"."""
-    if len(case.stdin) + len(case.expected_output) > 2 * len(problem.prompt):
+    if len(case.stdin) + len(case.expected_output) > 2 * len(problem.prompt):  # a shortcut for large cases
         return False
     prompt, stdin, expected = map(_normalise_spaces, (problem.prompt, case.stdin, case.expected_output))
     if stdin not in prompt or expected not in prompt:
         return False
+    # For example "Input: 1 2\nOutput: 3". Only the labels ignore case, and either text may be formatted as code.
     shown = rf"^{_INPUT}(?-i:{re.escape(stdin)})`?\n(?:```\n)?{_OUTPUT}(?-i:{re.escape(expected)})`?$"
     return re.search(shown, prompt, re.MULTILINE | re.IGNORECASE) is not None
 
@@ -175,7 +176,7 @@ def case_error_text(
     case, (outcome, detail) = problem.cases[number - 1], failure
     if is_public_case(problem, case):
         if outcome is not Outcome.WRONG_ANSWER:  # then `detail` is not that of a comparison or a checker
-            return f"{example(case.stdin, None, None)}\n{detail}"
+            return f"{example(case.stdin, expected=None, actual=None)}\n{detail}"
         printed = execution.stdout.decode(errors="replace")
         return example(case.stdin, case.expected_output if _is_example(problem, case) else None, printed)
     why = crash_text(execution, f"{problem.prompt}\n{answer}") if outcome is Outcome.RUNTIME_ERROR else ""
@@ -192,13 +193,13 @@ def suite_error_text(problem: Problem, answer: str, *, test: str, line: str, exc
     """
     test_names = set(re.findall(r"\b(?:def|class) +(\w+)", problem.tests or ""))
     qualified_name = re.split(r"[\[( ]", test)[0]  # "TestAdd::test_zero[1-2]" without its parameters
-    names = [name for name in re.split(r"\.|::", qualified_name) if name in test_names][-2:]
+    names = [name for name in re.split(r"\.|::", qualified_name) if name in test_names][-2:]  # class and method
     summary = f"The test {'.'.join(names)} fails." if names else "A hidden test fails."
     if problem.entry_point is not None:
         line = line.replace("assert candidate(", f"assert {problem.entry_point}(")
     if _is_shown_in_prompt(line, problem.prompt):
         summary = f"This test fails: {line}"
-    if exception.startswith(("AssertionError", "Failed")):
+    if exception.startswith(("AssertionError", "Failed")):  # their messages may show expected values
         return summary
     return f"{summary}\n{safe_exception_text(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
 
@@ -210,7 +211,7 @@ def _is_shown_in_prompt(line: str, prompt: str) -> bool:
     call, _, value = "".join(line.removeprefix("assert ").split()).rpartition("==")
     if not call.endswith(")") or not value:
         return False
-    space = r"\s*+"
+    space = r"\s*+"  # allowed between any two characters, so "f(1, 2)" in the prompt matches "f(1,2)"
     call, value = (space.join(map(re.escape, text)) for text in (call, value))
     return re.search(rf"{call}{_CALL_VALUE_SEPARATOR}{value}(?!\w|\.\d)", prompt) is not None
 

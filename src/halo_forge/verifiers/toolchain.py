@@ -92,7 +92,7 @@ class CompiledLanguage:
         headers: how to precompile the includes at the start of a source, if the compiler supports it.
         parses_before_running: the runtime parses the whole program before it runs any of it. A successful run then
             proves the syntax correct, and `compile`, which only checks it, is skipped.
-        address_space: see `ResourceLimits`; for running programs.
+        address_space: whether a program's memory limit also caps its virtual memory; see `ResourceLimits`.
         stack_mb: see `ResourceLimits`; ``None`` means most of the memory.
         non_heap_mb: how much of the memory limit the runtime needs outside the heap.
         read_only: glob patterns, relative to /etc, of directories that the tools need.
@@ -107,7 +107,7 @@ class CompiledLanguage:
     tests: JoinedTests
     product: str = "program"
     run: tuple[str, ...] = ("./program",)
-    complete: Callable[[str], str] = str
+    complete: Callable[[str], str] = str  # by default, the source is unchanged
     flags: tuple[str, ...] = ()
     with_flags: Callable[[CompiledLanguage, tuple[str, ...]], CompiledLanguage] | None = None
     libraries: tuple[str, ...] = ()
@@ -168,6 +168,10 @@ class Toolchain:
         directories = (*_directories(spec, tools.values()), *spec.compile_directories)
         return cls(spec, tools, versions, tuple(dict.fromkeys(directories)))
 
+    @property
+    def has_warm_files(self) -> bool:
+        return not self.warm.is_relative_to(NO_DIRECTORY)
+
     def for_tests(self) -> Toolchain:
         """A copy of this toolchain that uses the commands for programs that include their tests."""
         spec, tests = self.spec, self.spec.tests
@@ -198,10 +202,7 @@ class InstalledTools(NamedTuple):
 
 
 def installed_tools(specs: Iterable[CompiledLanguage]) -> InstalledTools:
-    """The tools of these languages.
-
-    Tools that are missing or can't be visible in the sandbox are left out.
-    """
+    """The tools of these languages, without those that are missing or can't be visible in the sandbox."""
     read_only: list[Path] = []
     path = PATH.split(":")
     for spec in specs:

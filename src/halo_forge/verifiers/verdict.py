@@ -27,7 +27,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
     if sample.finish_reason is FinishReason.ERROR:
         detail = sample.error or "the server gave no answer"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
-    if problem.prompt_tokens is not None and _prompt_did_not_fit(sample):
+    if problem.prompt_tokens is not None and _prompt_did_not_fit(sample):  # only long-context problems set it
         detail = f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
@@ -62,5 +62,6 @@ def _with_requested_errors(problem: Problem, verdict: Verdict) -> Verdict:
 
     So a verifier need not check `Problem.wants_errors`, or report any errors.
     """
-    errors = (verdict.errors or "") if problem.wants_errors and verdict.score == 0 else None
+    needs_errors = problem.wants_errors and verdict.score == 0  # 0 is a failure; a judge error has no score
+    errors = (verdict.errors or "") if needs_errors else None
     return verdict if errors == verdict.errors else replace(verdict, errors=errors)

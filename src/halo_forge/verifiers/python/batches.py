@@ -51,9 +51,8 @@ class BatchedCases:
         self._command = replace(command, argv=(*command.argv, PAYLOAD_FD))
         self._run_command, self._run_alone = run_command, run_alone
         self._batch_size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
-        self._is_enabled = speedups_enabled() and not any(
-            name in f"{problem.preamble}{source}" for name in _NO_BATCH_HINTS
-        )
+        program = f"{problem.preamble}{source}"
+        self._is_enabled = speedups_enabled() and not any(hint in program for hint in _NO_BATCH_HINTS)
         # Run the first case alone, to see whether the program parses and the preamble works. Run public examples alone
         # too: their output may be shown to the model, so the program must not find hidden inputs in its memory.
         public_case_numbers = (
@@ -98,8 +97,10 @@ class BatchedCases:
 
 def _read_runs(result: bytes, max_runs: int) -> Iterator[Execution]:
     """The runs whose results in a batch's report are complete."""
+    if not result.startswith(PARSED):
+        return
     offset = len(PARSED)
-    for _ in range(max_runs if result.startswith(PARSED) else 0):
+    for _ in range(max_runs):
         try:
             code, cpu_s, wall_s, peak_kb, out_bytes, err_bytes = HEADER.unpack_from(result, offset)
         except struct.error:
@@ -108,10 +109,11 @@ def _read_runs(result: bytes, max_runs: int) -> Iterator[Execution]:
         offset = start + out_bytes + err_bytes
         if offset > len(result):
             return
-        code = code if code >= 0 else _SIGNAL_EXIT_OFFSET - code
+        code = code if code >= 0 else _SIGNAL_EXIT_OFFSET - code  # as a shell reports a signal: -11 becomes 139
+        signal_number = code - _SIGNAL_EXIT_OFFSET
         yield Execution(
             exit_code=code,
-            signal=code - _SIGNAL_EXIT_OFFSET if 0 < code - _SIGNAL_EXIT_OFFSET <= signal.SIGRTMAX else None,
+            signal=signal_number if 0 < signal_number <= signal.SIGRTMAX else None,
             stdout=result[start : start + out_bytes],
             stderr=result[start + out_bytes : offset],
             cpu_s=cpu_s,

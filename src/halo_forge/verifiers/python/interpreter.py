@@ -97,14 +97,13 @@ def own_interpreter() -> Interpreter:
     return Interpreter(executable, platform.python_version(), archive(), install_prefix(executable))
 
 
-def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
+def find_interpreter(location: str, title: str | None = None) -> Interpreter:
     """The Python of an environment, given its directory or its ``python``. `title` replaces ``--python`` in errors.
 
-    Raises:
-        ToolchainError: there is no such Python, it does not work, or it would expose files that programs must not see.
+    Raises ToolchainError if there is no such Python, it does not work, or it exposes files that programs must not see.
     """
-    label = title or f"--python {quote_path(typed)}"
-    python = Path(os.path.abspath(typed))
+    label = title or f"--python {quote_path(location)}"
+    python = Path(os.path.abspath(location))
     if python.is_dir():
         python /= "bin/python"
     if not os.access(python, os.X_OK) or not python.name.startswith("python"):  # never start anything else
@@ -125,7 +124,7 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
         raise ToolchainError(f"{label}: this Python does not work: {reason}") from None
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         raise ToolchainError(f"{label}: this is not a working Python: {error}") from None
-    if "executable" not in description:
+    if "executable" not in description:  # `describe` omits it for a Python that is too old, or is not CPython
         oldest = ".".join(map(str, describe.OLDEST))
         raise ToolchainError(
             f"{label}: it is {implementation} {version}; make the environment with CPython {oldest} or newer"
@@ -169,6 +168,7 @@ def _mount_paths(executable: Path, prefixes: Iterable[str], directories: Iterabl
 
 
 def _symlinks_followed(path: Path) -> Iterator[Path]:
+    """Each symbolic link that is passed while the absolute `path` is resolved, such as ``env/bin/python``."""
     current, names = Path("/"), list(path.parts[1:])
     while names:
         name = names.pop(0)
@@ -177,7 +177,9 @@ def _symlinks_followed(path: Path) -> Iterator[Path]:
         elif (current / name).is_symlink():
             yield current / name
             target = (current / name).readlink()
-            names = [*target.parts[target.is_absolute() :], *names]
-            current = Path("/") if target.is_absolute() else current
+            if target.is_absolute():
+                current, names = Path("/"), [*target.parts[1:], *names]
+            else:
+                names = [*target.parts, *names]
         else:
             current /= name

@@ -33,6 +33,7 @@ def read_report(result: bytes, nonce: str | None) -> JSONObject:
         if report.get("outcome") not in _FAILURE_OUTCOMES:
             report.pop("outcome", None)
         report |= {"by_end": False, "signal": None, "detail": str(report.get("detail", ""))}
+    # The solution may have written counts of any type.
     return {key: value for key, value in report.items() if key not in ("passed", "total") or type(value) is int}
 
 
@@ -42,7 +43,7 @@ def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimi
         raise JudgeError(report["detail"])
     if report.get("parsed") is not True:
         reason = why_not_parsed(execution, limits)
-        if report.get("importing"):
+        if report.get("importing"):  # the run ended while the tests' own imports ran
             raise JudgeError(
                 f"the tests could not import {report['importing']} ({reason.strip()}); give more with "
                 "--memory-limit or --time-limit"
@@ -50,8 +51,9 @@ def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimi
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
     outcome, detail = _suite_outcome(report, execution, limits)
     total = max(report.get("total", 1), 1)
-    # Unless the sample was accepted, at least one test failed, whatever the report says.
-    passed = total if outcome is Outcome.ACCEPTED else max(min(report.get("passed", 0), total - 1), 0)
+    passed = total
+    if outcome is not Outcome.ACCEPTED:  # then at least one test failed, whatever the report says
+        passed = max(min(report.get("passed", 0), total - 1), 0)
     return builder.build(outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total)
 
 
@@ -71,7 +73,7 @@ def _suite_outcome(report: JSONObject, execution: Execution, limits: ResourceLim
     outcome = Outcome(report["outcome"]) if "outcome" in report else None
     is_killed = execution.killed_by is not None
     # The kernel kills the solution at its CPU time limit if halo-forge is late to do it. The tester can't distinguish
-    # this from a crash.
+    # this from a crash. "by_end" says that the first failure was the end of the solution's process.
     hit_kernel_cpu_limit = (
         execution.killed_by is KilledBy.CPU and report.get("by_end") is True and report["signal"] in (SIGXCPU, SIGKILL)
     )

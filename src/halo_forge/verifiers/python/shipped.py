@@ -126,7 +126,8 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
     except ToolchainError:
         return None
     sandbox_python, mounts, env = interpreter, {}, {BIND_NOW: "1"}
-    for prefix in prefixes:  # hide this Python from programs: in forks its mount point is empty
+    # There is one prefix if Python is outside /usr, else none. Programs do not see it: in forks its mount is empty.
+    for prefix in prefixes:
         mounts[_EXECUTOR_PYTHON_DIR] = prefix
         sandbox_python = Path(WORKDIR, _EXECUTOR_PYTHON_DIR, interpreter.relative_to(prefix))
         env["LD_LIBRARY_PATH"] = f"{WORKDIR}/{_EXECUTOR_PYTHON_DIR}/lib"
@@ -147,13 +148,12 @@ def install_prefix(tool: Path) -> tuple[Path, ...]:
     Any other tool is assumed to be ``PREFIX/bin/tool`` with its libraries under ``PREFIX``, or
     ``PREFIX/node_modules/…/tool`` if npm installed it.
 
-    Raises:
-        ToolchainError: the directory contains the user's home directory, which programs must not see.
+    Raises ToolchainError if that directory contains the user's home directory, which programs must not see.
     """
     if tool.is_relative_to(VISIBLE_INSIDE):
         return ()
     modules = [parent for parent in tool.parents if parent.name == "node_modules"]
-    prefix = modules[-1].parent if modules else tool.parent.parent
+    prefix = modules[-1].parent if modules else tool.parent.parent  # the outermost node_modules
     refuse_home(tool, prefix)
     return (prefix,)
 

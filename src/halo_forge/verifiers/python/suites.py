@@ -42,10 +42,7 @@ _SHARED_STATE_USE = re.compile(  # calls such as "patch(", fixtures such as "cap
 
 
 def framework_of(tests: str, candidate: str | None) -> Framework:
-    """The framework for a suite whose problem names none.
-
-    It is pytest or unittest if the suite defines tests that only a framework would run, and otherwise plain assertions.
-    """
+    """For a problem that names no framework: pytest or unittest if only they would run its tests, else assertions."""
     return _framework_of(tests, candidate) if _DEFINES_TESTS.search(tests) else Framework.ASSERTS
 
 
@@ -59,9 +56,13 @@ def _framework_of(tests: str, candidate: str | None) -> Framework:
     if has_tests(tree):  # the suite already runs tests, so a function with parameters is probably an unused helper
         uncalled = [test for test in uncalled if not isinstance(test, ast.FunctionDef) or _looks_like_test(test)]
     uses_pytest = "pytest" in imported_modules(tree) or _PYTEST_FIXTURES.search(tests) is not None
-    if not uncalled or (not uses_pytest and all(call_source(test, candidate) for test in uncalled)):
+    if not uncalled:
         return Framework.ASSERTS
-    return Framework.UNITTEST if not uses_pytest and all(map(is_test_case, uncalled)) else Framework.PYTEST
+    if uses_pytest:
+        return Framework.PYTEST
+    if all(call_source(test, candidate) for test in uncalled):  # plain functions, which `add_missing_calls` will call
+        return Framework.ASSERTS
+    return Framework.UNITTEST if all(map(is_test_case, uncalled)) else Framework.PYTEST
 
 
 def _looks_like_test(test: ast.FunctionDef) -> bool:
@@ -76,6 +77,7 @@ def shared_state_reason(tests: str, code: str) -> str | None:
 
 @LruCache
 def _shared_state_uses(tests: str) -> tuple[str, ...]:
+    # Groups 1, 3 and 4 are the call, the fixture or keyword, and the assignment's target.
     return tuple(dict.fromkeys(found[1] or found[3] or found[4] for found in _SHARED_STATE_USE.finditer(tests)))
 
 
@@ -171,7 +173,9 @@ _UNSAFE_SYNTAX = frozenset({ast.AsyncFunctionDef, ast.ClassDef, ast.Global, ast.
 def is_repeatable(nodes: list[ast.AST]) -> bool:
     """Whether code has no lasting side effects, judged by its relevant syntax nodes (see `nodes_of`)."""
     kinds = set(map(type, nodes))
-    if not kinds.isdisjoint(_UNSAFE_SYNTAX) or (ast.Yield in kinds and not kinds.isdisjoint({ast.Try, ast.TryStar})):
+    # A generator that is suspended inside a `try` runs code when it is freed, perhaps during a later sample.
+    may_run_later = ast.Yield in kinds and not kinds.isdisjoint({ast.Try, ast.TryStar})
+    if not kinds.isdisjoint(_UNSAFE_SYNTAX) or may_run_later:
         return False
     return all(map(_is_safe, nodes))
 

@@ -116,14 +116,14 @@ class PythonVerifier:
         while True:
             remaining_problem = replace(problem, tests=skip_asserts(tests, passed))
             verdict = self._judge_suite(remaining_problem, form, code, builder)
-            if verdict.tests_passed is None or verdict.tests_total is None:
+            if verdict.tests_passed is None or verdict.tests_total is None:  # the answer does not parse
                 return verdict
             cpu_s += 0.0 if verdict.cpu_s is None else verdict.cpu_s
             total = passed + verdict.tests_total
             passed += verdict.tests_passed
             if verdict.outcome is not Outcome.TIME_LIMIT:
                 return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s)
-            if verdict.tests_passed == 0:
+            if verdict.tests_passed == 0:  # the first test of this run used up the whole limit
                 detail = f"test {passed + 1} of {total}: {verdict.detail}"
                 return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s, detail=detail)
 
@@ -158,10 +158,11 @@ class PythonVerifier:
         report: JSONObject,
         builder: VerdictBuilder,
     ) -> str | None:
+        """What the model may be told about its failure, for `Verdict.errors`."""
         if verdict.outcome is not Outcome.COMPILE_ERROR:
-            parts = {"test": "", "line": "", "exception": verdict.detail.partition("\n")[0]}
-            failure_fields = {name: str(report.get(name, default)) for name, default in parts.items()}
-            return safe_errors.suite_error_text(problem, code, **failure_fields)
+            test, line = str(report.get("test", "")), str(report.get("line", ""))
+            exception = str(report.get("exception", verdict.detail.partition("\n")[0]))
+            return safe_errors.suite_error_text(problem, code, test=test, line=line, exception=exception)
         if not problem.in_process:
             return verdict.detail
         # Parse the answer again without the tests, because an in-process answer can forge the report.
@@ -176,31 +177,33 @@ class PythonVerifier:
 
     def _run_suite(self, problem: Problem, form: SampleForm, code: str) -> tuple[Execution, JSONObject, ResourceLimits]:
         prompt = problem.given_code(form)
-        parts = (problem.tests, prompt, problem.entry_point, problem.preamble)
+        suite_texts = (problem.tests, prompt, problem.entry_point, problem.preamble)
         framework = problem.framework
-        if framework is Framework.ASSERTS:
+        if framework is Framework.ASSERTS:  # the default, so the tests may still turn out to need pytest or unittest
             framework = framework_of(str(problem.tests), problem.entry_point)
-        suite, is_repeatable = b"", False
+        bytecode, is_repeatable = b"", False  # without bytecode, the tester compiles the suite itself
         if framework is Framework.ASSERTS:
-            suite, is_repeatable = compile_suite(*parts, self._python.directories)
-            if suite and not self._python.shares_bytecode:
-                suite = self._compile_in_sandbox_cached(*parts)
+            bytecode, is_repeatable = compile_suite(*suite_texts, self._python.directories)
+            if bytecode and not self._python.shares_bytecode:
+                bytecode = self._compile_in_sandbox_cached(*suite_texts)
         nonce = secrets.token_hex(16) if problem.in_process else None
-        payload = {**suite_fields(*parts), "code": code, "form": form, "framework": framework, "word": nonce}
+        payload = {**suite_fields(*suite_texts), "code": code, "form": form, "framework": framework, "word": nonce}
         payload["stop_at_first_failure"] = problem.stop_at_first_failure
-        attachment = self._pytest_attachment() if framework is Framework.PYTEST else suite
+        attachment = self._pytest_attachment() if framework is Framework.PYTEST else bytecode
         limits = self._limits(problem, f"{code}{problem.tests}")
         if problem.in_process:
             # Suites with threads and sockets often wait forever for a wrong answer, and some have limits of minutes.
             limits = replace(limits, wall_limit_s=min(limits.wall_s, limits.cpu_s + _MAX_WAITING_S))
-        is_forked = bool(suite) and not problem.in_process  # the zygote's forks can run only precompiled suites
+        is_forked = bool(bytecode) and not problem.in_process  # the zygote's forks can run only precompiled suites
         command = self._command(
             ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
             limits,
             payload=json.dumps(payload).encode() + b"\n" + attachment,
             zygote=self._zygote if is_forked else None,
         )
-        execution = self._run(replace(command, uses_server=True) if is_forked and is_repeatable else command)
+        if is_forked and is_repeatable:  # one long-lived tester can run this suite for many samples (`inside.serving`)
+            command = replace(command, uses_server=True)
+        execution = self._run(command)
         return execution, read_report(execution.result, nonce), limits
 
     def _compile_in_sandbox(self, *parts: str | None) -> bytes:
@@ -252,7 +255,7 @@ class PythonVerifier:
                 batch = self.program_command(problem, source, "batch")
                 cases = BatchedCases(problem, source, batch, self._context.run, run)
                 return run_cases(problem, limits, cases, builder, checker_of(self._context, problem))
-            run(Case("", ""))
+            run(Case("", ""))  # only parses the source
         except _SyntaxError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=str(error))
         if problem.test_style is TestStyle.INTERACTIVE:
@@ -285,7 +288,7 @@ class PythonVerifier:
 
     def _run(self, command: Command) -> Execution:
         execution = self._context.run(command)
-        if not execution.result and execution.killed_by is None:
+        if not execution.result and execution.killed_by is None:  # our programs always write a result
             lines = shorten(execution.stderr.decode(errors="replace")).splitlines()
             raise JudgeError(f"python did not start in the sandbox: {lines[-1] if lines else execution.exit_code}")
         return execution

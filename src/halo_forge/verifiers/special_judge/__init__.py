@@ -13,29 +13,21 @@ from functools import partial
 from halo_forge.sandbox.base import Command
 from halo_forge.types import Case, Execution, Problem, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder
-from halo_forge.verifiers.output_comparison import Decide, Failure, judge_cases
+from halo_forge.verifiers.output_comparison import Failure, OutputCheck, judge_cases
 from halo_forge.verifiers.special_judge.build import check_tools
 from halo_forge.verifiers.special_judge.conventions import SpecialJudge
 from halo_forge.verifiers.special_judge.interaction import interact
 
 
 def prepare(problems: Iterable[Problem]) -> None:
-    """Check that the tools for the problems' checkers are installed, before anything is generated. Builds nothing.
-
-    Raises:
-        ToolchainError: a compiler or testlib.h is missing.
-    """
+    """Raise ToolchainError early if a compiler or testlib.h that a checker needs is missing. Builds nothing."""
     for problem in problems:
         for checker in filter(None, (problem.checker, problem.interactor)):
             check_tools(checker)
 
 
-def checker_of(context: JudgeContext, problem: Problem) -> Decide | None:
-    """The function that judges an output with the problem's checker; ``None`` if it has none.
-
-    Raises:
-        JudgeError: the checker can't be built.
-    """
+def checker_of(context: JudgeContext, problem: Problem) -> OutputCheck | None:
+    """The function that judges an output with the problem's checker, if any. Raises JudgeError if its build fails."""
     return None if problem.checker is None else SpecialJudge.of(context, problem, problem.checker, "checker").check
 
 
@@ -47,10 +39,10 @@ def judge_interactive(context: JudgeContext, problem: Problem, program: Command,
 
 
 def _judge_dialogue(
-    program: Command, interactor: SpecialJudge, check: Decide | None, case: Case
+    program: Command, interactor: SpecialJudge, check: OutputCheck | None, case: Case
 ) -> tuple[Execution, Failure | None]:
     dialogue = interact(interactor.context, program, interactor.command(case))
     failed = dialogue.failure(program.limits, partial(interactor.verdict, case))
-    if failed is None and check is not None:
+    if failed is None and check is not None:  # in testlib, a checker judges the file that the interactor wrote
         failed = check(case, dialogue.interactor.result)
     return dialogue.program, failed

@@ -54,7 +54,7 @@ _build_counter = itertools.count()  # counts uses of the disk cache, so that it 
 
 
 @functools.lru_cache(_MAX_BUILDS_IN_MEMORY)
-def _cached_build(digest: str) -> _CachedBuild:
+def _cached_build(cache_key: str) -> _CachedBuild:
     return _CachedBuild()
 
 
@@ -67,11 +67,7 @@ def check_tools(checker: Checker) -> None:
 
 
 def start_command(context: JudgeContext, checker: Checker, limits: ResourceLimits) -> Command:
-    """The command that starts a checker, without arguments.
-
-    Raises:
-        JudgeError: the checker can't be built. The message has no subject; the caller adds the checker's name.
-    """
+    """The command that starts a checker, without arguments. The caller adds the subject to a JudgeError's text."""
     try:
         return _start_command(context, checker, limits)
     except ToolchainError as error:
@@ -91,20 +87,20 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
             program = (_CALLER_SCRIPT, checker.main, str(checker.function))
         argv = (str(python.executable), "-s", "-B", *program)
         return Command(argv, limits, files, read_only=python.read_only, env=python.env)
-    if language is None:
+    if language is None:  # a script such as Kattis's "run", which a script "build" may have to prepare
         if "build" in files:
-            files = dict(_build(context, Command(("./build",), limits, files), ".", ""))
+            files = dict(_build(context, Command(("./build",), limits, files), product=".", versions=""))
         return Command((f"./{checker.main}",), limits, files)
     toolchain = _toolchain(language)
     spec, source = toolchain.spec, checker.files[checker.main]
     names = spec.names_for(source)
-    if language in _C_FAMILY:
+    if language in _C_FAMILY:  # only one file is compiled, so it includes those that no other file includes
         other_sources = (name for name in sorted(files) if _language_of(name) in _C_FAMILY and name != checker.main)
         all_sources = "".join(checker.files.values())
         source += "".join(f'\n#include "{name}"' for name in other_sources if f'"{name}"' not in all_sources)
         toolchain = replace(toolchain, spec=replace(spec, flags=(*spec.flags, "-I.")))
     files[names.source] = spec.complete(source).encode("utf-8", "replace")
-    if spec.product:
+    if spec.product:  # otherwise the source itself is run
         compiler = Command(
             tuple(toolchain.argv(spec.compile, names, limits)),
             limits,
@@ -136,13 +132,15 @@ def _toolchain(language: Language) -> Toolchain:
 def _build(context: JudgeContext, compiler: Command, product: str, versions: str) -> Mapping[str, bytes]:
     """Run `compiler`, unless its result is cached, and return the files in `product`."""
     sources = {name: hashlib.sha256(content).hexdigest() for name, content in compiler.files.items()}
-    digest = json.dumps([compiler.argv, sources, versions], sort_keys=True)
+    cache_key = json.dumps([compiler.argv, sources, versions], sort_keys=True)
     with _lookup_lock:
-        entry = _cached_build(digest)
+        entry = _cached_build(cache_key)
     with entry.lock:
         if entry.files is None and entry.error is None:
             try:
-                entry.files = _unpack(_cached_archive(digest, functools.partial(_compile, context, compiler, product)))
+                entry.files = _unpack(
+                    _cached_archive(cache_key, functools.partial(_compile, context, compiler, product))
+                )
             except _BuildError as error:
                 entry.error = str(error)
     if entry.files is None:
@@ -150,12 +148,12 @@ def _build(context: JudgeContext, compiler: Command, product: str, versions: str
     return entry.files
 
 
-def _cached_archive(digest: str, compile_archive: functools.partial[bytes]) -> bytes:
+def _cached_archive(cache_key: str, compile_archive: functools.partial[bytes]) -> bytes:
     def fill(directory: Path) -> None:
         (directory / _ARCHIVE).write_bytes(compile_archive())
 
     try:
-        directory = cached_directory("checkers", (digest, c_library()), fill, lambda _, error: error)
+        directory = cached_directory("checkers", (cache_key, c_library()), fill, lambda _, error: error)
         archive = (directory / _ARCHIVE).read_bytes()
         if next(_build_counter) % _MAX_BUILDS_IN_MEMORY == 0:  # not every time, because `evict` reads every directory
             evict(directory, max_bytes=_CACHE_BYTES)

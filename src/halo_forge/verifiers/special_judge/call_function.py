@@ -36,7 +36,7 @@ def main() -> int:
         is_right = bool(is_right)
     if is_right is None or isinstance(is_right, (str, tuple, list, dict)):
         raise TypeError(f"{name} returned {is_right!r:.80}, and not True or False")
-    return 42 if is_right == 1 else 43
+    return 42 if is_right == 1 else 43  # True, or a full score of 1
 
 
 if __name__ == "__main__":

@@ -42,17 +42,12 @@ _MB = 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class SpecialJudge:
-    """A checker or an interactor that is ready to run.
-
-    Attributes:
-        role: ``checker`` or ``interactor``.
-        start: the command that starts the program, without arguments.
-    """
+    """A checker or an interactor that is ready to run."""
 
     context: JudgeContext
     checker: Checker
-    role: str
-    start: Command
+    role: str  # "checker" or "interactor"
+    start: Command  # starts the program, without arguments
 
     @classmethod
     def of(cls, context: JudgeContext, problem: Problem, checker: Checker, role: str) -> SpecialJudge:
@@ -75,18 +70,18 @@ class SpecialJudge:
         script = None
         stdin = b""
         paths: tuple[str, ...]
-        if convention is Convention.KATTIS:
+        if convention is Convention.KATTIS:  # a checker or an interactor; it reads the output from stdin
             paths = (_INPUT, _EXPECTED, "feedback/")
             script = _WITH_FEEDBACK
             stdin = output or b""
-        elif output is not None:
+        elif output is not None:  # any other checker
             files[_OUTPUT] = output
             output_paths = (_EXPECTED, _OUTPUT) if convention is Convention.OPEN_R1 else (_OUTPUT, _EXPECTED)
             paths = (_INPUT, *output_paths)
-        elif convention is Convention.TESTLIB:
+        elif convention is Convention.TESTLIB:  # an interactor, which writes "outfile" for the checker
             paths = (_INPUT, "outfile", _EXPECTED)
             script = _WITH_OUTFILE
-        else:
+        else:  # any other interactor
             paths = (_INPUT, _EXPECTED)
 
         argv = (*self.start.argv, *paths, *self.checker.args, *case.args)
@@ -106,11 +101,7 @@ class SpecialJudge:
         )
 
     def check(self, case: Case, output: bytes) -> Failure | None:
-        """Run the checker on an output. Returns why the output is wrong, or ``None`` if it is right.
-
-        Raises:
-            CheckerError: the checker gave no verdict.
-        """
+        """Why the checker rejects an output; ``None`` if it accepts it. Raises `CheckerError` if it does neither."""
         execution = self.context.run(self.command(case, output))
         if self._crashed_on_malformed_output(case, output, execution):
             reason = _text(execution.stderr).rpartition("\n")[2]
@@ -134,13 +125,10 @@ class SpecialJudge:
             return False
 
     def verdict(self, case: Case, execution: Execution) -> Failure | None:
-        """Read the verdict from a run of the checker or interactor: why the answer is wrong, or ``None``.
-
-        Raises:
-            CheckerError: the run gave no verdict.
-        """
+        """Why a run of the checker or interactor rejects the answer, if it does. No verdict raises `CheckerError`."""
         if execution.killed_by is not None or execution.signal is not None:
             raise self._no_verdict_error(execution)
+        # A rejection is the program's message, which may be empty. None means that it accepts the answer.
         match self.checker.convention:
             case Convention.KATTIS | Convention.FUNCTION:
                 rejection = self._kattis_rejection(case, execution)
@@ -191,7 +179,9 @@ class SpecialJudge:
         execution = self.context.run(self.command(case, _encode(case.expected_output)))
         if execution.exit_code not in (0, _TESTLIB_POINTS):
             raise CheckerError("the checker gives points, but none to the expected output, so the most are not known")
-        return float("inf") if execution.exit_code == 0 else self._points(execution)
+        if execution.exit_code == 0:  # a right output is accepted outright, so no number of points is enough
+            return float("inf")
+        return self._points(execution)
 
     def _points(self, execution: Execution) -> float:
         message = _text(execution.stderr)

@@ -21,7 +21,7 @@ from halo_forge.verifiers.output_comparison import Failure
 _CHUNK = 1 << 16
 _RETRY_TIME_FACTOR = 8  # the limit on elapsed time is multiplied by this for a second attempt
 # A sandbox's elapsed-time limit excludes the time that its own program waits for a CPU, but not the time that the other
-# side waits. So a busy machine can cause a timeout. Both thresholds are fractions of the counted time.
+# side waits. So a busy machine can cause a timeout. Both thresholds are fractions of the time that the limit counts.
 _RETRY_BUSY_FRACTION = 0.3  # retry if both sides together ran or waited for a CPU for this long
 _OVERLOAD_WAIT_FRACTION = 0.5  # give no verdict if the interactor still waited for a CPU for this long in the retry
 
@@ -41,8 +41,7 @@ class Dialogue:
         first, after which the program may do anything; (3) the program exceeded a limit or crashed; (4) the
         interactor's verdict.
 
-        Args:
-            verdict: reads the interactor's verdict, and raises `CheckerError` if there is none.
+        `verdict` reads the interactor's verdict, and raises `CheckerError` if there is none.
         """
         is_deadlock = self.program.killed_by is KilledBy.WALL and not self.interactor_ended_first
         if is_deadlock and self.interactor.killed_by is None:  # the interactor may crash when the program is killed
@@ -55,13 +54,14 @@ class Dialogue:
     def timed_out_with(self, lost_s: float, share: float) -> bool:
         """Whether the program hit its elapsed-time limit, and `lost_s` is at least `share` of the counted time."""
         timed_out = self.program.killed_by is KilledBy.WALL and self.interactor.killed_by is None
-        return timed_out and lost_s >= share * (self.program.wall_s - self.program.kept_waiting_s)
+        counted_s = self.program.wall_s - self.program.kept_waiting_s
+        return timed_out and lost_s >= share * counted_s
 
     @property
     def was_delayed(self) -> bool:
         """Whether the program or the interactor hit its elapsed-time limit while the two were still making progress."""
         busy_s = sum(side.cpu_s + side.kept_waiting_s for side in (self.program, self.interactor))
-        if self.interactor.killed_by is KilledBy.WALL:
+        if self.interactor.killed_by is KilledBy.WALL:  # it may have waited for a program that got no CPU
             return self.program.kept_waiting_s >= _RETRY_BUSY_FRACTION * self.interactor.wall_s
         return self.timed_out_with(busy_s, _RETRY_BUSY_FRACTION)
 
@@ -69,8 +69,7 @@ class Dialogue:
 def interact(context: JudgeContext, program: Command, interactor: Command) -> Dialogue:
     """Run a program against an interactor. If it timed out through no fault of its own, repeat with more time.
 
-    Raises:
-        JudgeError: the sandbox failed, or the machine is too busy.
+    Raises JudgeError if the sandbox fails, or the machine is too busy.
     """
     dialogue = _run_both(context, program, interactor)
     if not dialogue.was_delayed:
@@ -102,7 +101,8 @@ def _run_both(context: JudgeContext, program: Command, interactor: Command) -> D
         def run(command: Command, incoming: _Pipe, outgoing: _Pipe) -> tuple[Execution, bool]:
             try:
                 execution = context.run(replace(command, streams=(incoming.reader.fileno(), outgoing.writer.fileno())))
-                return execution, finish_lock.acquire(blocking=False)
+                ended_first = finish_lock.acquire(blocking=False)
+                return execution, ended_first
             finally:
                 outgoing.writer.close()
                 while incoming.reader.read(_CHUNK):

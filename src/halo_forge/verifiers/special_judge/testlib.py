@@ -23,8 +23,7 @@ _TIMEOUT_S = 20
 def header() -> bytes:
     """The content of testlib.h: the file that `VARIABLE` names, or else the pinned version, fetched on first use.
 
-    Raises:
-        ToolchainError: it can't be read or fetched.
+    Raises ToolchainError if it can't be read or fetched.
     """
     if env_value := os.environ.get(VARIABLE):
         path = Path(env_value).expanduser()
