@@ -120,15 +120,16 @@ class ProblemSet:
 
     def _subset(self, problems: tuple[Problem, ...]) -> ProblemSet:
         ids = tuple(problem.id for problem in self.problems)
+        kept_ids = tuple(problem.id for problem in problems)
         finding_caveats = caveats_of(self.findings, self.problems)
         other_caveats = (caveat for caveat in self.caveats if caveat not in finding_caveats)
         return replace(
             self,
             problems=problems,
-            left_out=self.left_out | set(ids) - {problem.id for problem in problems},
+            left_out=self.left_out | (set(ids) - set(kept_ids)),
             caveats=(*other_caveats, *caveats_of(self.findings, problems)),
             # Record the original order when problems are first dropped or reordered, and keep it from then on.
-            order=self.order or (() if tuple(problem.id for problem in problems) == ids else ids),
+            order=self.order or (() if kept_ids == ids else ids),
         )
 
 
@@ -179,7 +180,7 @@ def build_set(
     selector, builder = Selector(selection, source), _SetBuilder(source)
     admitted_positions, bytes_read = [], 0
     for position, record in enumerate(records):
-        is_large = bytes_read > LARGE_BYTES
+        is_large = bytes_read > LARGE_BYTES  # until then, unselected records are parsed too, to report their errors
         bytes_read += record.size
         record_form = form if form.of_record is None else form.of_record(record.data)
         if (untested_id := record_form.without_tests(record)) is not None:
@@ -189,7 +190,8 @@ def build_set(
                 admitted_positions.append(position)
             problem = builder.add(position, record, record_form, spills=is_large)
             bytes_read += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed
-            if form.of_record is not None and "id" not in record.data and problem.id != positional_id(record):
+            has_id_from_other_key = "id" not in record.data and problem.id != positional_id(record)  # as "task_id"
+            if form.of_record is not None and has_id_from_other_key:  # earlier versions named it by its position
                 builder.earlier_ids[positional_id(record)] = problem.id
         else:
             builder.is_read_whole = False

@@ -13,8 +13,8 @@ _BIGCODEBENCH = HubSet(
     "b74c0d0bf70d2c0bc459be537895cca163007f1a",
     ("data/v0.1.4-00000-of-00001.parquet",),
     bigcodebench.FORMAT,
-    "apache-2.0",
-    1140,
+    licence="apache-2.0",
+    count=1140,
     size_mb=2.4,
 )
 
@@ -48,8 +48,8 @@ def _multipl_e(config: str, count: int) -> HubSet:
         "28441b6024e71d4a1c1c0f6bf171c935cd5a43f2",
         (f"{config}/test-00000-of-00001.parquet",),
         multipl_e.FORMAT,
-        "mit",
-        count,
+        licence="mit",
+        count=count,
         size_mb=0.1,
     )
 
@@ -61,8 +61,8 @@ def _livecodebench(first: int, last: int) -> HubSet:
         "0fe84c3912ea0c4d4a78037083943e8f0c4dd505",
         files,
         livecodebench.FORMAT,
-        "cc",
-        sum(counts),
+        licence="cc",
+        count=sum(counts),
         size_mb=sum(sizes),
     )
 
@@ -73,8 +73,8 @@ BENCHMARKS: Mapping[str, HubSet] = {
         "d32357cf319e50e9c8d8dab5ea876c72b0fd321b",
         ("data/test-00000-of-00001-5973903632b82d40.parquet",),
         evalplus.HUB_FORMAT,
-        "apache-2.0",
-        164,
+        licence="apache-2.0",
+        count=164,
         size_mb=2.9,
     ),
     "mbpp": HubSet(
@@ -82,8 +82,8 @@ BENCHMARKS: Mapping[str, HubSet] = {
         "4bb6404fdc6cacfda99d4ac4205087b89d32030c",
         ("full/test-00000-of-00001.parquet",),
         mbpp.FORMAT,
-        "cc-by-4.0",
-        500,
+        licence="cc-by-4.0",
+        count=500,
         size_mb=0.1,
     ),
     "mbpp+": HubSet(
@@ -91,8 +91,8 @@ BENCHMARKS: Mapping[str, HubSet] = {
         "b2d74c91837c3f2a20c1299ae98133cbe7cfa077",
         ("data/test-00000-of-00001-d5781c9c51e02795.parquet",),
         evalplus.HUB_FORMAT,
-        "apache-2.0",
-        378,
+        licence="apache-2.0",
+        count=378,
         size_mb=1.1,
     ),
     **{
@@ -113,8 +113,8 @@ DATA_SETS: Mapping[str, DataSet] = {
     "apps": DataSet("codeparrot/apps", "contests, Codewars, LeetCode", files="{split}.jsonl"),
     "taco": DataSet("BAAI/TACO", "contests, Codewars, LeetCode", files="ALL/{split}-*.parquet"),
     "code-contests": DataSet("deepmind/code_contests", "contests"),
-    "code-contests-plus": DataSet("ByteDance-Seed/Code-Contests-Plus", "contests, with checkers", ("1x",)),
-    "codeforces": DataSet("open-r1/codeforces", "contests, with checkers", ("verifiable",)),
+    "code-contests-plus": DataSet("ByteDance-Seed/Code-Contests-Plus", "contests, with checkers", configs=("1x",)),
+    "codeforces": DataSet("open-r1/codeforces", "contests, with checkers", configs=("verifiable",)),
     "hardtests": DataSet("sigcp/hardtests_tests", "contests, with checkers", questions="sigcp/hardtests_problems"),
     "deepcoder": DataSet("agentica-org/DeepCoder-Preview-Dataset", "contests", ("primeintellect", "taco", "lcbv5")),
     "eurus": DataSet("PRIME-RL/Eurus-2-RL-Data", "contests"),
@@ -122,7 +122,7 @@ DATA_SETS: Mapping[str, DataSet] = {
     "code-r1": DataSet("ganler/code-r1-12k", "contests, LeetCode"),
     "primeintellect": DataSet("PrimeIntellect/verifiable-coding-problems", "contests"),
     "nemotron": DataSet("nvidia/Nemotron-RL-coding-competitive_coding", "contests"),
-    "rstar-coder": DataSet("microsoft/rStar-Coder", "contests, LeetCode", ("seed_testcase",)),
+    "rstar-coder": DataSet("microsoft/rStar-Coder", "contests, LeetCode", configs=("seed_testcase",)),
     "leetcode": DataSet("newfacade/LeetCodeDataset", "LeetCode"),
     "kodcode": DataSet("KodCode/KodCode-V1", "functions, with pytest"),
     "acecode": DataSet("TIGER-Lab/AceCode-87K", "functions, with asserts"),

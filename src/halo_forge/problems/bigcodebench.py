@@ -14,6 +14,7 @@ the original. As there, ``os``, ``sys`` and ``environ`` are already imported, an
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 from halo_forge._util.files import Record, Source
@@ -21,7 +22,7 @@ from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Code, Identifier, Label, StrictRecord, checked
 from halo_forge.types import Framework, Language, Limits, Problem, SampleForm
 
-IGNORED = frozenset({"doc_struct", "libs"})
+_IGNORED_KEYS = frozenset({"doc_struct", "libs"})
 LIMITS = Limits(cpu_s=240.0, memory_mb=4096)
 _PREAMBLE = "import os, sys\nfrom os import environ\n"
 
@@ -57,9 +58,9 @@ def to_problem(record: Record, source: Source, *, instruct: bool = False) -> Pro
 
 
 FORMAT = Format(
-    frozenset(BigCodeBenchRecord.model_fields) | IGNORED,
-    frozenset({"complete_prompt", "instruct_prompt"}).issubset,
-    to_problem,
+    keys=frozenset(BigCodeBenchRecord.model_fields) | _IGNORED_KEYS,
+    recognises=lambda row: "complete_prompt" in row and "instruct_prompt" in row,
+    to_problem=to_problem,
     limits=LIMITS,
 )
-INSTRUCT_FORMAT = Format(FORMAT.keys, FORMAT.recognises, partial(to_problem, instruct=True), limits=LIMITS)
+INSTRUCT_FORMAT = replace(FORMAT, to_problem=partial(to_problem, instruct=True))

@@ -79,7 +79,7 @@ def _escape_literals(text: str, language: Language) -> str:
     def escape(match: re.Match[str]) -> str:
         line = text[text.rfind("\n", 0, match.start()) + 1 : match.start()]
         quote = _open_quote(line)
-        if match[0] == "\r":
+        if match[0] == "\r":  # a triple-quoted string may span lines, so it needs no escape
             return r"\r" if len(quote) == 1 and language in _CR_ENDS_LINE else "\r"
         return _escape_character(match[0], language) if quote else match[0]
 
@@ -93,7 +93,7 @@ def _escape_character(character: str, language: Language) -> str:
         return f"\\u{ord(character):04x}"
     if character == "\0" and language is Language.RUST:
         return r"\u{0}"
-    if language in _OCTAL_ESCAPES:
+    if language in _OCTAL_ESCAPES:  # half of a surrogate pair in C, C++ or Go: write its three bytes
         return "".join(f"\\{byte:03o}" for byte in character.encode("utf-8", "surrogatepass"))
     return character
 

@@ -59,7 +59,8 @@ def read_checker(key: str, fields: CheckerRecord) -> Checker:
     for name in files:
         if name in ("", ".", "..", main_file) or not name.isprintable() or PurePosixPath(name).name != name:
             raise ValueError(f"{quote(name)} can't be one of the 'files' of {key!r}; write a name such as 'validate.h'")
-    return Checker(convention, {**files, main_file: source}, main_file, tuple(fields.args or ()), function)
+    all_files = {**files, main_file: source}
+    return Checker(convention, all_files, main=main_file, args=tuple(fields.args or ()), function=function)
 
 
 def _resolve_convention(key: str, fields: CheckerRecord) -> Convention:
@@ -85,4 +86,5 @@ def _resolve_convention(key: str, fields: CheckerRecord) -> Convention:
 def _find_checker_function(source: str) -> str | None:
     """The checker's function: one with a common name, or else the only one that is defined, or else ``None``."""
     defined: list[str] = _FUNCTION.findall(source)
-    return next((name for name in _COMMON_FUNCTION_NAMES if name in defined), defined[0] if len(defined) == 1 else None)
+    only_function = defined[0] if len(defined) == 1 else None
+    return next((name for name in _COMMON_FUNCTION_NAMES if name in defined), only_function)

@@ -87,6 +87,7 @@ def code_in_message(message: str, language: Language, entry_point: str | None) -
     message = message[:_MAX_CHARACTERS]
     candidates = [*reversed(_FENCED_BLOCK.findall(message)), message]
     if language is Language.PYTHON and (first_line := _PYTHON_LINE.search(message)):
-        rest = message[first_line.start() :]
-        candidates += [rest, *("".join(rest.rpartition(quotes)[:2]) + "\n" for quotes in ('"""', "'''"))]
+        from_code = message[first_line.start() :]
+        up_to_last_docstring = ("".join(from_code.rpartition(quotes)[:2]) + "\n" for quotes in ('"""', "'''"))
+        candidates += [from_code, *up_to_last_docstring]
     return next((code for code in candidates if ends_in_empty_function(code, language, entry_point)), None)

@@ -40,10 +40,12 @@ from halo_forge.problems import humaneval, mbpp
 from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Code, Identifier, StrictRecord, TaskId, checked
 from halo_forge.problems.suites import build_suite, triple_quoted
-from halo_forge.types import JSONObject, Language, Limits, Problem, SampleForm
+from halo_forge.types import Language, Limits, Problem, SampleForm
 
-REMARKS = {"test": "the tests are EvalPlus's 'base_input' and 'plus_input'; those under 'test' are left aside"}
-IGNORED = frozenset({"contract", "assertion"})
+_UNUSED_KEY_NOTES = {
+    "test": "the tests are EvalPlus's 'base_input' and 'plus_input'; those under 'test' are left aside"
+}
+_IGNORED_KEYS = frozenset({"contract", "assertion"})
 
 _HUGE_RESULT_TASK = 255  # Mbpp/255 has inputs whose results are too large for any answer to return
 _MAX_RESULT_ITEMS = 1_000_000  # the largest result that an answer must send to the test process
@@ -64,16 +66,15 @@ class EvalPlusRecord(StrictRecord):
 
 def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(EvalPlusRecord, record, source)
-    name, function = mbpp.problem_id(fields.task_id), fields.entry_point
+    problem_id, function = mbpp.problem_id(fields.task_id), fields.entry_point
     reference = triple_quoted(fields.prompt + fields.canonical_solution)
-    comparer = (
-        f'_agrees = _helper["comparer"]({reference}, {function!r}, {number_in_mbpp(name)}, {fields.atol or 0.0!r})'
-    )
+    task, atol = number_in_mbpp(problem_id), fields.atol or 0.0
+    comparer = f'_agrees = _helper["comparer"]({reference}, {function!r}, {task}, {atol!r})'
     # inputs are quoted as JSON, from which json.loads restores NaN and Infinity too
     all_inputs = [*fields.base_input, *(fields.plus_input or [])]
-    inputs = (repr(json.dumps(arguments)) for arguments in all_inputs if not _is_too_large(name, arguments))
+    inputs = (repr(json.dumps(arguments)) for arguments in all_inputs if not _is_too_large(problem_id, arguments))
     return Problem(
-        id=name,
+        id=problem_id,
         prompt=fields.prompt,
         language=Language.PYTHON,
         tests=build_suite("evalplus", [comparer], (f"assert _agrees({function}, {text})" for text in inputs)),
@@ -88,7 +89,8 @@ def _is_too_large(problem_id: str, arguments: list[Any]) -> bool:
     """Whether an input's result is too large for any answer to pass. Mbpp/255 asks for up to 128 million strings."""
     match arguments:
         case [list(items), int(length)] if number_in_mbpp(problem_id) == _HUGE_RESULT_TASK and items and length > 0:
-            return math.comb(len(items) + length - 1, length) * length > _MAX_RESULT_ITEMS
+            combinations = math.comb(len(items) + length - 1, length)  # of `length` items, with repetition
+            return combinations * length > _MAX_RESULT_ITEMS
     return False
 
 
@@ -99,11 +101,11 @@ def number_in_mbpp(name: str) -> int | None:
 
 
 FORMAT = Format(
-    frozenset(EvalPlusRecord.model_fields) | IGNORED,
-    frozenset({"base_input", "entry_point"}).issubset,
-    to_problem,
-    REMARKS,
-    odd_numbers=True,
+    keys=frozenset(EvalPlusRecord.model_fields) | _IGNORED_KEYS,
+    recognises=lambda row: "base_input" in row and "entry_point" in row,
+    to_problem=to_problem,
+    remarks=_UNUSED_KEY_NOTES,
+    odd_numbers=True,  # inputs may be NaN or Infinity
 )
 # One reference solution takes 20 s, and it runs with each answer. The memory is EvalPlus's own limit.
 MBPP_FORMAT = replace(
@@ -121,7 +123,7 @@ _HUB_TEST_LOOP = re.compile(  # the lines "inputs = […]", "results = […]", "
     re.MULTILINE,
 )
 _STRING = r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\""
-_STRINGS_AND_BRACKETS = re.compile(_STRING + r"|([\[({])|([\])}])")
+_STRINGS_AND_BRACKETS = re.compile(_STRING + r"|(?P<opening>[\[({])|(?P<closing>[\])}])")
 _STRINGS_AND_LONG_NUMBERS = re.compile(_STRING + r"|\b([0-9]{4000,})\b")  # Python refuses more than 4300 digits
 _PLACEHOLDERS = ("candidate", "_poly")  # names that stand for the function under test
 
@@ -142,7 +144,7 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
     if name is None:
         raise source.bad("which function is tested can't be told from 'test' or 'test_list'; correct them", record)
     results = loop["results"]
-    if results is None:
+    if results is None:  # pass the reference solution's source instead, which then computes them
         if problem.solution is None:
             fault = source.bad("neither results in 'test' nor a reference solution; add one of them", record)
             return replace(problem, fault=str(fault))
@@ -173,10 +175,10 @@ def _list_length(inputs: str) -> int:
     """The number of items in a list of lists, given as Python source."""
     depth = count = 0
     for token in _STRINGS_AND_BRACKETS.finditer(inputs):
-        if token[1]:
+        if token["opening"]:
             depth += 1
-            count += depth == 2
-        elif token[2]:
+            count += depth == 2  # an inner list starts
+        elif token["closing"]:
             depth -= 1
     return count
 
@@ -186,10 +188,9 @@ def _with_hex_numbers(source: str) -> str:
     return _STRINGS_AND_LONG_NUMBERS.sub(lambda found: hex(int(Decimal(found[1]))) if found[1] else found[0], source)
 
 
-def _is_hub_file(first: JSONObject) -> bool:
-    return _HUB_TEST_LOOP.search(str(first.get("test"))) is not None
-
-
 HUB_FORMAT = Format(
-    humaneval.FORMAT.keys | mbpp.FORMAT.keys, _is_hub_file, hub_to_problem, required=frozenset({"task_id", "prompt"})
+    keys=humaneval.FORMAT.keys | mbpp.FORMAT.keys,
+    recognises=lambda row: _HUB_TEST_LOOP.search(str(row.get("test"))) is not None,
+    to_problem=hub_to_problem,
+    required=frozenset({"task_id", "prompt"}),
 )

@@ -107,8 +107,9 @@ def _with_parsed_cells(record: Record, error: ValidationError) -> JSONObject:
     cells, values = record.data, {}
     for detail in error.errors():
         name = str(detail["loc"][0])
-        parses = detail["type"].endswith("_type") if record.is_text else detail["type"] in ("int_type", "float_type")
-        if len(detail["loc"]) == 1 and parses and isinstance(cells[name], str):
+        needs_number = detail["type"] in ("int_type", "float_type")
+        may_parse = detail["type"].endswith("_type") if record.is_text else needs_number
+        if len(detail["loc"]) == 1 and may_parse and isinstance(cells[name], str):
             with contextlib.suppress(ValueError, RecursionError):
                 values[name] = _parse_cell(str(cells[name]).strip(), detail["type"])
     return {**cells, **values}
@@ -131,7 +132,8 @@ def _parse_cell(text: str, error_type: str) -> object:
         return _BOOLEAN_WORDS.get(text.lower(), text)
     if error_type not in ("int_type", "float_type"):
         return json.loads(text)
-    if not _NUMBER.fullmatch(text) or (_AMBIGUOUS.fullmatch(text) and ("," in text or error_type == "int_type")):
+    is_ambiguous = _AMBIGUOUS.fullmatch(text) and ("," in text or error_type == "int_type")  # 1.024 is a valid float
+    if not _NUMBER.fullmatch(text) or is_ambiguous:
         raise ValueError(text)
     return int(text) if text.isdecimal() else whole_number(float(text.replace(",", ".")))
 

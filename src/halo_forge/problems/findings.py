@@ -110,9 +110,10 @@ class FindingCollector:
             advice = f"{quote(intended_key)} was probably meant"
             if intended_key in self._form.tests and untested:
                 return FileFinding("unread_key", what + _NO_TESTS_WARNING, advice)
-            if intended_key not in self._form.tests or key not in self._form.other_names:
+            is_other_tools_test_key = intended_key in self._form.tests and key in self._form.other_names
+            if not is_other_tools_test_key:  # "answer" next to working tests may mean something else
                 return FileFinding("unread_key", what, advice)
-        if isinstance(record.data[key], bool):
+        if isinstance(record.data[key], bool):  # a flag holds neither tests nor input
             return None
         if is_test_key_name(key):
             advice = "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
@@ -134,10 +135,7 @@ class FindingCollector:
         return tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ordered)
 
     def notes(self) -> tuple[str, ...]:
-        """Notes for the user about a file of problems: its format's remarks that apply, and the keys that are not read.
-
-        A key that resembles a known one is listed with that suggestion.
-        """
+        """Notes for the user: the format's remarks that apply, and the keys that are not read, with suggestions."""
         remarks = tuple(remark for key, remark in self._form.remarks.items() if key in self._keys_with_remarks)
         listed = [
             quote(key) + ("" if (similar := self.similar(key)) is None else f" (did you mean {quote(similar)}?)")

@@ -140,6 +140,5 @@ def _judges_alike(problem: Problem, reloaded: Problem) -> bool:
     max_output = max((len(case.expected_output.encode(errors="replace")) for case in problem.cases), default=0)
     has_checker = problem.checker is not None or problem.interactor is not None  # then no comparison is used
     names = [name for name in _SAME_FIELDS if not (has_checker and name == "comparison")]
-    return max_output < Limits().output_bytes and all(
-        getattr(problem, name) == getattr(reloaded, name) for name in names
-    )
+    has_same_fields = all(getattr(problem, name) == getattr(reloaded, name) for name in names)
+    return max_output < Limits().output_bytes and has_same_fields

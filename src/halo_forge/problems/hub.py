@@ -45,8 +45,7 @@ class HubSet:
     Attributes:
         form: the format of the records; ``None`` if it has to be recognised.
         licence: as the hub names it.
-        count: number of problems.
-        size_mb: size of the download.
+        count, size_mb: the number of problems, and the size of the download.
     """
 
     repository: str
@@ -171,18 +170,18 @@ def find(name: str) -> HubSet | None:
     """The data set that ``OWNER/DATASET[@REVISION][:CONFIG][:SPLIT]`` names; ``None`` if `name` names a file."""
     match = _DATA_SET_NAME.fullmatch(name)
     # A path such as ``data/problems.jsonl`` matches too, so rule out local directories and data file extensions.
-    if match is None or os.path.isdir(os.path.dirname(name)) or stem(name) != os.path.basename(name):
+    has_data_extension = stem(name) != os.path.basename(name)
+    if match is None or os.path.isdir(os.path.dirname(name)) or has_data_extension:
         return None
-    return _pinned_set(match["repository"], match["revision"], match["parts"].split(":")[1:], None)
+    return _pinned_set(match["repository"], match["revision"], match["parts"].split(":")[1:], data_set=None)
 
 
 def _pinned_set(repository: str, revision: str | None, parts: list[str], data_set: DataSet | None) -> HubSet:
     """The commit and files of a data set. The hub is asked only once, and its answer is cached."""
 
     def write_entry(directory: Path) -> None:
-        (directory / _PIN_FILE).write_text(
-            json.dumps(_query_hub(repository, revision, parts, data_set)), encoding="utf-8"
-        )
+        pin = _query_hub(repository, revision, parts, data_set)
+        (directory / _PIN_FILE).write_text(json.dumps(pin), encoding="utf-8")
 
     defaults = () if data_set is None else (data_set.configs, data_set.split)
     directory = cached_directory("datasets", (repository, revision, parts, *defaults), write_entry, _not_writable)
@@ -207,8 +206,7 @@ def _query_hub(repository: str, revision: str | None, parts: Sequence[str], data
     card = info.card_data.to_dict() if info.card_data is not None else {}
     configs = card.get("configs")
     if data_set is not None and data_set.files is not None:
-        configs = [
-            {"data_files": [{"split": one, "path": data_set.files.format(split=one)} for one in ("train", "test")]}
-        ]
+        data_files = [{"split": split, "path": data_set.files.format(split=split)} for split in ("train", "test")]
+        configs = [{"data_files": data_files}]  # as a card would list them
     usual_configs, usual_split = ((), "test") if data_set is None else (data_set.configs, data_set.split)
     return {"revision": info.sha, "files": Layout(repository, files, configs).choose(parts, usual_configs, usual_split)}

@@ -31,9 +31,8 @@ class Layout:
         self._configs: dict[str, Splits] = {}
         for config in card_configs or [{}]:
             listed = config.get("data_files")
-            splits = (
-                _splits_by_name(files, config.get("data_dir", "")) if listed is None else _card_splits(files, listed)
-            )
+            directory = config.get("data_dir", "")
+            splits = _splits_by_name(files, directory) if listed is None else _card_splits(files, listed)
             self._configs[config.get("config_name", _DEFAULT_CONFIG)] = splits
             if config.get("default"):
                 self._configs[_DEFAULT_CONFIG] = splits
@@ -43,7 +42,8 @@ class Layout:
 
         A missing configuration defaults to `default_configs`, or else to the data set's own default.
         """
-        if not default_configs or (parts and parts[0] in self._configs):
+        names_config = bool(parts) and parts[0] in self._configs
+        if names_config or not default_configs:
             return self._files(parts, default_split)
         configs = self._configs_with(parts[0], default_configs) if parts else default_configs
         return [file for config in configs for file in self._files([config, *parts], default_split)]
@@ -56,7 +56,8 @@ class Layout:
     def _files(self, parts: Sequence[str], default_split: str) -> list[str]:
         repository, rest = self._repository, list(parts)
         has_config = bool(rest) and rest[0] in self._configs
-        splits = self._configs[rest.pop(0) if has_config else _default_part(_DEFAULT_CONFIG, self._configs, repository)]
+        config_name = rest.pop(0) if has_config else _default_part(_DEFAULT_CONFIG, self._configs, repository)
+        splits = self._configs[config_name]
         split = rest.pop(0) if rest else _default_part(default_split, splits, ":".join([repository, *parts]))
         if rest or split not in splits:
             known = ", ".join(f"{config}:{name}" for config, its_splits in self._configs.items() for name in its_splits)

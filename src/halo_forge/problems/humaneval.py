@@ -80,13 +80,14 @@ def to_problem(record: Record, source: Source) -> Problem:
     )
     if not isinstance(fields, InfillingRecord):
         return problem
-    function = re.search(r"HumanEval/\d+", problem.id)  # SingleLineInfilling/HumanEval/0/L3
-    return with_suffix(replace(problem, concept=function and function[0]), fields.suffix, record, source)
+    original_id = re.search(r"HumanEval/\d+", problem.id)  # as in SingleLineInfilling/HumanEval/0/L3
+    concept = original_id[0] if original_id else None
+    return with_suffix(replace(problem, concept=concept), fields.suffix, record, source)
 
 
 FORMAT = Format(
-    frozenset(InfillingRecord.model_fields),
-    frozenset({"task_id", "test"}).issubset,
-    to_problem,
+    keys=frozenset(InfillingRecord.model_fields),
+    recognises=lambda row: "task_id" in row and "test" in row,
+    to_problem=to_problem,
     renamed=prefix_as_prompt,
 )

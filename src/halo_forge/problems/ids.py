@@ -45,7 +45,9 @@ class IdIndex:
 
 def _spellings(problem_id: str) -> set[str]:
     number = None if is_positional(problem_id) else re.search(r"[/_ -]([0-9]{1,18})$", problem_id)
-    return {_normalized(problem_id), *([] if number is None else [number[1].lstrip("0") or "0"])}
+    if number is None:
+        return {_normalized(problem_id)}
+    return {_normalized(problem_id), str(int(number[1]))}  # without leading zeros
 
 
 def _normalized(name: str) -> str:

@@ -24,9 +24,9 @@ VARIANTS = {  # the first is the default
 }
 _PINNED = PinnedRepository(
     NAME,
-    "openai/human-eval-infilling",
-    "88062ff9859c875d04db115b698ed4b0f0395170",
-    "3637f8666bbd37ee64a98a2360b1b21f06875c64397dd3cdcac074960a2485d1",
+    repository="openai/human-eval-infilling",
+    commit="88062ff9859c875d04db115b698ed4b0f0395170",
+    digest="3637f8666bbd37ee64a98a2360b1b21f06875c64397dd3cdcac074960a2485d1",
     by_path="a file in the folder data",
 )
 

@@ -181,7 +181,7 @@ def to_problem(record: Record, source: Source) -> Problem:
 def _language(fields: ProblemRecord, record: Record, source: Source) -> Language:
     if fields.language is None and fields.project is not None:
         extensions = (PurePosixPath(path).suffix.removeprefix(".") for path in fields.project.editable)
-        headers_last = sorted(extensions, key="h".__eq__)  # both C and C++ have headers
+        headers_last = sorted(extensions, key=lambda extension: extension == "h")  # both C and C++ have headers
         languages = [NAMES[extension] for extension in headers_last if extension in NAMES]
         if not languages:
             raise source.bad("the extensions of 'project.editable' show no language; add 'language'", record)
@@ -228,7 +228,7 @@ def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None
         return "'stdin' without 'expected_output'; add what the program has to print, or remove 'stdin'"
     elif incomplete := [index for index, case in enumerate(fields.cases or ()) if case.expected_output is None]:
         return f"'cases[{incomplete[0]}].expected_output' is missing; add it"
-    for key, prerequisites in _REQUIRED_KEYS.items():
+    for key, prerequisites in _PREREQUISITES.items():
         if getattr(fields, key) is not None and all(getattr(fields, other) is None for other in prerequisites):
             return f"{key!r} without {' or '.join(map(repr, prerequisites))}; add it, or remove {key!r}"
     if fields.files is not None and (name := next(filterfalse(_is_plain_name, fields.files), None)) is not None:
@@ -247,7 +247,7 @@ def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None
 
 
 _TOLERANT_MATCHES = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
-_REQUIRED_KEYS = {  # each key is valid only together with at least one of the listed keys
+_PREREQUISITES = {  # each key is valid only together with at least one of the listed keys
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
     "in_process": ("tests", "project", "repo_function"),
@@ -268,12 +268,15 @@ def with_defaults(keys: JSONObject, defaults: JSONObject, other_fields: JSONObje
     if not defaults:
         return keys
     merged = defaults | (other_fields or {}) | keys
-    is_python = NAMES.get(str(merged.get("language", "py" if "tests" in merged else "")).lower()) is Language.PYTHON
-    unusable = {key for key, needed in _REQUIRED_KEYS.items() if merged.keys().isdisjoint(needed)}
-    unusable |= set() if is_python else {"framework", "preamble"}
+    implied_language = "py" if "tests" in merged else ""
+    is_python = NAMES.get(str(merged.get("language", implied_language)).lower()) is Language.PYTHON
+    unusable = {key for key, needed in _PREREQUISITES.items() if merged.keys().isdisjoint(needed)}
+    if not is_python:
+        unusable |= {"framework", "preamble"}
     if "checker" in merged or "interactor" in merged:
         unusable |= {"comparison", "case_sensitive"}
-    is_exact = "comparison" not in defaults and merged.get("comparison", Match.NUMERIC) not in _TOLERANT_MATCHES
+    # A default tolerance does not apply to the problem's own comparison, nor to a derived one that is exact.
+    is_exact = "comparison" not in defaults and "comparison" in merged and merged["comparison"] not in _TOLERANT_MATCHES
     if "comparison" in keys or "comparison" in unusable or is_exact:
         unusable.add("tolerance")
     return {key: value for key, value in defaults.items() if key not in unusable} | keys
@@ -299,7 +302,8 @@ def _comparison(fields: ProblemRecord, record: Record, source: Source) -> Output
     case_sensitive = fields.case_sensitive is not False
     if match in _TOLERANT_MATCHES:
         tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
-        return OutputComparison(match, tolerance, case_sensitive, 0.0 if match is Match.NUMERIC else tolerance)
+        relative_tolerance = 0.0 if match is Match.NUMERIC else tolerance  # `Match.NUMERIC` does not read it
+        return OutputComparison(match, tolerance, case_sensitive, relative_tolerance)
     if fields.tolerance is not None:
         raise source.bad("'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them", record)
     return OutputComparison(match, case_sensitive=case_sensitive)
@@ -337,9 +341,9 @@ OTHER_NAMES = {
 }
 
 FORMAT = Format(
-    frozenset({*ProblemRecord.model_fields, "date"}),  # `halo_forge.problems.selection` reads the date
-    frozenset({"prompt"}).issubset,
-    to_problem,
+    keys=frozenset({*ProblemRecord.model_fields, "date"}),  # `halo_forge.problems.selection` reads the date
+    recognises=lambda row: "prompt" in row,
+    to_problem=to_problem,
     tests=frozenset(TEST_KEYS),
     other_names=OTHER_NAMES,
     renamed=_key_aliases,

@@ -36,7 +36,7 @@ from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 
 LIMITS = Limits(cpu_s=6.0, memory_mb=1024)
-IGNORED = frozenset({"question_title", "platform", "contest_id", "contest_date"})
+_IGNORED_KEYS = frozenset({"question_title", "platform", "contest_id", "contest_date"})
 _MODULES = (
     "string re datetime collections heapq bisect copy math random statistics itertools functools operator io sys json "
     "builtins typing"
@@ -99,7 +99,7 @@ def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
         for test in tests:
             try:
                 for line in [*test.input.split("\n"), test.output]:
-                    json.loads(line, parse_int=str)  # int would limit the number of digits
+                    json.loads(line, parse_int=str)  # only to validate it; int would limit the number of digits
             except (ValueError, RecursionError):
                 raise source.bad("a test of a function is not JSON, one argument a line; correct it", record) from None
         setup = (
@@ -149,8 +149,8 @@ def _decode_field(key: str, record: Record, source: Source) -> Any:
 
 
 FORMAT = Format(
-    frozenset(LiveCodeBenchRecord.model_fields) | IGNORED,
-    frozenset({"question_content"}).issubset,
-    to_problem,
+    keys=frozenset(LiveCodeBenchRecord.model_fields) | _IGNORED_KEYS,
+    recognises=lambda row: "question_content" in row,
+    to_problem=to_problem,
     limits=LIMITS,
 )

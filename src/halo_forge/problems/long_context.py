@@ -62,7 +62,7 @@ def _parse_token_limit(number: str) -> int:
 
 
 def _problems(length: int, number: int) -> Iterator[Problem]:
-    module = f"{length}/{number + 1}"
+    module = f"{length}/{number + 1}"  # the module's id, which also seeds its random choices
     parts = list(_functions(module, int((length - _OVERHEAD_TOKENS) * _CHARACTERS_PER_TOKEN)))
     names = [f"{service}_port" for service in sorted(_SERVICES, key=partial(_stable_hash, module))[: len(_DEPTHS)]]
     values = {name: 1000 + _stable_hash(module, name) % 9000 for name in names}

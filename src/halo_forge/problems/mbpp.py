@@ -25,11 +25,11 @@ from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.fields import Code, StrictRecord, TaskId, checked
 from halo_forge.types import Language, Problem
 
-REMARKS = {
+_UNUSED_KEY_NOTES = {
     "challenge_test_list": "the tests are those of 'test_list'; 'challenge_test_list' is left aside, as MBPP does",
     "test": "the tests are those of 'test_list'; 'test' is left aside, because it is not in EvalPlus's form",
 }
-IGNORED = frozenset({"source_file"})
+_IGNORED_KEYS = frozenset({"source_file"})
 
 
 class MbppRecord(StrictRecord):
@@ -52,7 +52,9 @@ def to_problem(record: Record, source: Source) -> Problem:
     task = fields.prompt if fields.text is None else fields.text
     if task is None:
         raise source.bad("neither 'text' nor 'prompt'; add what the model is asked", record)
-    setup = [*(fields.test_imports or []), *([fields.test_setup_code] if fields.test_setup_code else [])]
+    setup = list(fields.test_imports or [])
+    if fields.test_setup_code:
+        setup.append(fields.test_setup_code)
     return Problem(
         id=problem_id(fields.task_id),
         prompt=f"{task.strip()}\n\nYour code should pass these tests:\n\n" + "\n".join(fields.test_list),
@@ -69,8 +71,9 @@ def _tested_function(test: str, setup_names: frozenset[str], code: str | None) -
     called = [function.id for function in calls if isinstance(function, ast.Name)]  # no methods
     defined = _defined_names(code or "")
     in_reference = [name for name in called if name in defined]
-    unknown = [name for name in called if name not in setup_names and not hasattr(builtins, name)]
-    return next(iter(in_reference or unknown), None)
+    undefined = [name for name in called if name not in setup_names and not hasattr(builtins, name)]
+    candidates = in_reference or undefined  # a name that the tests leave undefined must come from the answer
+    return candidates[0] if candidates else None
 
 
 def _defined_names(code: str) -> frozenset[str]:
@@ -85,4 +88,9 @@ def _parse_or_empty(code: str) -> ast.Module:
     return parse_python(code) or ast.Module(body=[], type_ignores=[])
 
 
-FORMAT = Format(frozenset(MbppRecord.model_fields) | IGNORED, frozenset({"test_list"}).issubset, to_problem, REMARKS)
+FORMAT = Format(
+    keys=frozenset(MbppRecord.model_fields) | _IGNORED_KEYS,
+    recognises=lambda row: "test_list" in row,
+    to_problem=to_problem,
+    remarks=_UNUSED_KEY_NOTES,
+)

@@ -23,8 +23,8 @@ from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, ch
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 
 LANGUAGES = {language.info.extension: language for language in Language} | {"go_test.go": Language.GO}
-OWN_KEYS = frozenset({"id", "entry_point", "framework", "prompt_is_code"})  # keys that only halo-forge's own format has
-IGNORED = frozenset({"doctests", "original", "prompt_terminology"})
+_HALO_FORGE_ONLY_KEYS = frozenset({"id", "entry_point", "framework", "prompt_is_code"})
+_IGNORED_KEYS = frozenset({"doctests", "original", "prompt_terminology"})
 
 
 class MultiplERecord(StrictRecord):
@@ -75,12 +75,12 @@ def _entry_point(name: str, prompt: str) -> str | None:
 
 def _recognises(first: JSONObject) -> bool:
     """Whether the file is MultiPL-E's: it has a key that only MultiPL-E uses, or no key that only halo-forge uses."""
-    return not {*IGNORED, "stop_tokens"}.isdisjoint(first) or OWN_KEYS.isdisjoint(first)
+    return not {*_IGNORED_KEYS, "stop_tokens"}.isdisjoint(first) or _HALO_FORGE_ONLY_KEYS.isdisjoint(first)
 
 
 FORMAT = Format(
-    frozenset(MultiplERecord.model_fields) | IGNORED,
-    _recognises,
-    to_problem,
+    keys=frozenset(MultiplERecord.model_fields) | _IGNORED_KEYS,
+    recognises=_recognises,
+    to_problem=to_problem,
     required=frozenset({"name", "language", "tests"}),
 )

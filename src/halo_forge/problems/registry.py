@@ -153,8 +153,8 @@ def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) ->
 
     The set is named after its first prompt, so that different sets get different result files, and a set can grow.
     """
-    first = [row.get("prompt", row) for row in given[:1]]
-    name = f"problems-{hashlib.sha256(ascii(first).encode()).hexdigest()[:6]}"
+    first_prompt = [row.get("prompt", row) for row in given[:1]]
+    name = f"problems-{hashlib.sha256(ascii(first_prompt).encode()).hexdigest()[:6]}"
     records = (Record(number, dict(row), "item") for number, row in enumerate(given, 1))
     return _build(name, "a list", records, Source("prompts", ProblemFileError, _known_columns()), selection)
 
@@ -162,10 +162,10 @@ def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) ->
 def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
     """The benchmark or data set with this name, fetched if needed; ``None`` if `name` can only be a file."""
     variants = [known for known in BENCHMARKS if known.startswith(f"{name.partition(':')[0]}:")]
-    if variants and name not in BENCHMARKS:
+    if variants and name not in BENCHMARKS:  # such as "livecodebench" or "livecodebench:v99"
         raise ProblemFileError(f"there is no benchmark {quote(name)}; there are: {', '.join(variants)}")
     hub_set = BENCHMARKS.get(name)
-    base_name = re.split("[@:]", name)[0]
+    base_name = re.split("[@:]", name)[0]  # "apps" of "apps@COMMIT:test"
     data_set = DATA_SETS.get(base_name)
     if hub_set is None and not os.path.exists(name):
         hub_set = hub.find(name) if data_set is None else data_set.find(name.removeprefix(base_name))

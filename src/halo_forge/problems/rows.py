@@ -19,8 +19,8 @@ from halo_forge.problems.base import Format, read_problem
 from halo_forge.problems.code_prompts import code_in_message
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import holds_tests
-from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first_value, is_for_a_trainer, shape_of
-from halo_forge.problems.datasets.unpack import is_source, plain
+from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, SHAPES, Shape, first_value, is_for_a_trainer, shape_of
+from halo_forge.problems.datasets.unpack import is_source, to_plain
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.findings import FindingCollector, is_test_key_name
 from halo_forge.problems.gaps import prefix_as_prompt
@@ -46,9 +46,9 @@ def _data_set_shape(row: JSONObject) -> Shape | None:
     if _has_own_tests(row):
         return None
     shape = shape_of(row)
-    has_only_statement = not isinstance(row.get("prompt"), str) and first_value(row, USUAL.statement)
+    has_only_statement = not isinstance(row.get("prompt"), str) and first_value(row, DEFAULT_SHAPE.statement)
     is_published = any(key in row for key in _TEST_HOLDERS) or has_only_statement
-    return shape if shape is not USUAL or is_published or convert.tests_of(row, shape) else None
+    return shape if shape is not DEFAULT_SHAPE or is_published or convert.tests_of(row, shape) else None
 
 
 def _data_set_format(shape: Shape) -> Format:
@@ -57,29 +57,34 @@ def _data_set_format(shape: Shape) -> Format:
         used = {path.partition(".")[0] for path in convert.tests_of(row, shape)} | set(jsonl.TEST_KEYS)
         unread = (key for key in row.keys() - used if is_test_key_name(key) and holds_tests(row[key]))
         # The empty path in `used` means that the row itself holds the tests.
-        return row.keys() - (set(unread) if shape is USUAL and "" not in used else set())
+        if shape is not DEFAULT_SHAPE or "" in used:
+            return set(row)
+        return row.keys() - set(unread)
 
     return Format(
-        frozenset(),
-        shape.fits,
-        partial(convert.to_problem, shape=shape),
-        shape.remarks,
-        odd_numbers=True,
+        keys=frozenset(),
+        recognises=shape.fits,
+        to_problem=partial(convert.to_problem, shape=shape),
+        remarks=shape.remarks,
+        odd_numbers=True,  # accept NaN and Infinity
         read_keys=read_keys,
         without_tests=lambda record: None if convert.tests_of(record.data, shape) else convert.id_of(record, shape),
         repeats_ids=True,
     )
 
 
-_FORMAT_BY_SHAPE = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(), USUAL)}
+# Keyed by `id`, because a `Shape` is not hashable.
+_FORMAT_BY_SHAPE = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(), DEFAULT_SHAPE)}
 
 FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _FORMAT_BY_SHAPE.get(id(_data_set_shape(row)), jsonl.FORMAT))
 """The format that reads each record as halo-forge's own or as a data set's, whichever fits it."""
 
-COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_TEST_HOLDERS, "input", "inputs", "prefix"})
+COLUMNS = frozenset(
+    {*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *DEFAULT_SHAPE.statement, *_TEST_HOLDERS, "input", "inputs", "prefix"}
+)
 """Keys that are read in addition to those of `FORMATS`."""
 TEST_COLUMNS = frozenset(
-    {*jsonl.TEST_KEYS, *(path.partition(".")[0] for shape in (*SHAPES.values(), USUAL) for path in shape.tests)}
+    {*jsonl.TEST_KEYS, *(path.partition(".")[0] for shape in (*SHAPES.values(), DEFAULT_SHAPE) for path in shape.tests)}
 )
 """Keys under which some format has its tests."""
 
@@ -103,7 +108,7 @@ def known_format(row: JSONObject) -> Format:
     """The built-in format that recognises a file by its first record."""
     has_data_as_tests = "tests" in row and not is_source(row["tests"]) and holds_tests(row["tests"])
     # Some data sets have the keys of a benchmark, with other meanings.
-    if shape_of(row) is not USUAL or has_data_as_tests or is_for_a_trainer(row):
+    if shape_of(row) is not DEFAULT_SHAPE or has_data_as_tests or is_for_a_trainer(row):
         return FORMAT
     return next((form for form in FORMATS.values() if form.required <= row.keys() and form.recognises(row)), FORMAT)
 
@@ -121,16 +126,18 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
     Raises:
         UserError: the row is invalid, or has a key that was probably meant for tests and no tests.
     """
-    data, settings = plain(row), dict(defaults or {})
+    data, settings = to_plain(row), dict(defaults or {})
     if prefix_as_prompt(data):
         data["prompt"] = data.pop("prefix")
     elif data.get("suffix") is not None and not isinstance(data.get("prompt"), str):
         raise UserError("the problem has a 'suffix', and no code before the gap; add 'prefix'")
     form = known_format(data)
-    is_benchmark = form is not FORMAT and (not _has_own_tests(data) or "stop_tokens" in data)
+    is_multipl_e = "stop_tokens" in data  # it has the key "tests", like halo-forge's own format
+    is_benchmark = form is not FORMAT and (not _has_own_tests(data) or is_multipl_e)
     if (is_benchmark or _has_own_tests(data)) and data.get("suffix") is None:
         data = _with_original_prompt(data, form, settings)
-    if is_benchmark and (isinstance(data.get("prompt"), str) or "prompt" not in form.keys or form is mbpp.FORMAT):
+    needs_prompt = "prompt" in form.keys and form is not mbpp.FORMAT  # MBPP may have it under "text"
+    if is_benchmark and (isinstance(data.get("prompt"), str) or not needs_prompt):
         problem = read_problem(Record(number, data, "problem"), form, _SOURCE)
         return _with_limits(problem, form.limits, settings)
     if (shape := _data_set_shape(data)) is not None:
@@ -160,8 +167,9 @@ def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -
         return row | {"prompt": request}
     if form is evalplus.MBPP_FORMAT:  # its prompt is a docstring, which runs before the reference solution
         return row if isinstance(prompt, str) and not is_prose(request) else row | {"prompt": '""""""\n'}
-    if isinstance(prompt, str) and not _CHAT_MARKER.match(prompt) and (form is FORMAT or not is_prose(request)):
-        return row
+    is_plain_text = isinstance(prompt, str) and not _CHAT_MARKER.match(prompt)
+    if is_plain_text and (form is FORMAT or not is_prose(request)):
+        return row  # nothing is wrapped: the prompt is code, or is the user's own
     fields = defaults | row
     language = NAMES.get(str(fields.get("language") or Language.PYTHON).lower())
     code = None if language is None else code_in_message(request, language, fields.get("entry_point"))
@@ -198,10 +206,11 @@ def _reject_misnamed_test_keys(record: Record) -> None:
 
 def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JSONObject:
     """Build a row from the ground truth and the optional extra information that a trainer passes."""
-    truth, extra = plain(ground_truth), plain(extra_info or {})
+    truth, extra = to_plain(ground_truth), to_plain(extra_info or {})
     if is_source(truth) and not extra.keys().isdisjoint({"entry_point", "framework"}):
         extra["tests"] = truth  # trust it: tests in other languages may have no "assert"
-    if (not holds_tests(truth) or extra.get("tests") is truth) and _has_own_tests(extra):
+    is_truth_in_extra = extra.get("tests") is truth
+    if (not holds_tests(truth) or is_truth_in_extra) and _has_own_tests(extra):
         fields = extra | truth if isinstance(truth, dict) else extra
         return {key: value for key, value in fields.items() if key in JUDGING_KEYS}
     return {"ground_truth": truth, "extra_info": extra}
@@ -209,7 +218,7 @@ def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JS
 
 def has_tests(row: Mapping[str, Any]) -> bool:
     """Whether a row is a code problem with tests, and not for example a maths problem. The tests may be invalid."""
-    data = plain(row)
+    data = to_plain(row)
     if _has_own_tests(data) or convert.tests_of(data, shape_of(data)):
         return True
     return known_format(data) is not FORMAT

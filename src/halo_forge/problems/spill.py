@@ -41,7 +41,7 @@ class Spill:
         """Write a problem's tests to disk unless they are small. Returns an equal problem that loads them on demand."""
         if size_of_tests(problem) < _MIN_BYTES:
             return problem
-        spilled = object.__new__(_SpilledProblem)
+        spilled = object.__new__(_SpilledProblem)  # a problem is frozen, so its fields are set through `vars`
         # Cache the hash and the test style, so that using them does not load the tests.
         vars(spilled).update(vars(problem), hash=problem.hash, style=problem.test_style)
         for name in _SPILLED_FIELDS:

@@ -35,7 +35,7 @@ SETS = {
     "swe-bench-verified": NamedSet(VERIFIED, 500),
     "swe-bench-lite": NamedSet("data/SWE-bench_Lite/test.parquet", 300),
 }
-_IGNORED = frozenset({"created_at", "environment_setup_commit", "hints_text", "image", "image_assets"})
+_IGNORED_KEYS = frozenset({"created_at", "environment_setup_commit", "hints_text", "image", "image_assets"})
 _EVAL_TYPE = "pass_and_fail"
 
 
@@ -122,8 +122,8 @@ def records(name: str, source: Source) -> Iterator[Record]:
 
 
 FORMAT = Format(
-    frozenset(InstanceRecord.model_fields) | _IGNORED,
-    lambda row: "instance_id" in row and not row.keys().isdisjoint({"base_commit", "FAIL_TO_PASS"}),
-    to_problem,
-    odd_numbers=True,
+    keys=frozenset(InstanceRecord.model_fields) | _IGNORED_KEYS,
+    recognises=lambda row: "instance_id" in row and ("base_commit" in row or "FAIL_TO_PASS" in row),
+    to_problem=to_problem,
+    odd_numbers=True,  # accept NaN and Infinity
 )

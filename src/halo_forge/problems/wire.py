@@ -17,15 +17,12 @@ from halo_forge.types.project import Project, Roles, Tree, is_inside
 
 
 def to_wire(problem: Problem) -> JSONObject:
-    """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes.
-
-    Raises:
-        JudgeError: the wire format cannot express this kind of task.
-    """
+    """The problem as JSON for a request. Raises `JudgeError` if the wire format cannot express its kind of task."""
     if problem.own_work is not None:
         raise JudgeError("no judge server knows this kind of task; judge it here, or on a Ray cluster")
     project = problem.project or Project(Tree(), editable=(), test="")
-    commit = project.commit and replace(project.commit, earlier_tests=Tree())  # only an agent needs them
+    # JSON has no bytes, so the trees are emptied. The files follow in Base64; only an agent needs the earlier tests.
+    commit = None if project.commit is None else replace(project.commit, earlier_tests=Tree())
     fields = asdict(replace(problem, project=replace(project, tree=Tree(), commit=commit)))
     instance = fields.pop("instance")
     del fields["own_work"]

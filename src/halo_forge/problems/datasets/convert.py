@@ -15,7 +15,7 @@ from halo_forge._util.files import Record, Source
 from halo_forge.problems import ground_truth, jsonl
 from halo_forge.problems.datasets import judging, parts
 from halo_forge.problems.datasets.encodings import RowTests, holds_tests, read_tests
-from halo_forge.problems.datasets.shapes import USES_FILES, USUAL, Shape, first_value, value_at
+from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, USES_FILES, Shape, first_value, value_at
 from halo_forge.problems.datasets.unpack import Unreadable
 from halo_forge.problems.findings import is_test_key_name
 from halo_forge.problems.ids import positional_id
@@ -38,8 +38,8 @@ def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
         return {"": top_level_tests}  # the empty path stands for the row itself
     by_path = {path: value for path in shape.tests if holds_tests(value := value_at(row, path))}
     if by_path:
-        return by_path if shape.joins_tests else dict(list(by_path.items())[:1])
-    if shape is not USUAL:
+        return by_path if shape.joins_tests else dict(list(by_path.items())[:1])  # all of them, or only the first
+    if shape is not DEFAULT_SHAPE:
         return {}
     # Try keys such as ``hidden_tests``. Plain text under such a key may not be tests, so it only causes a warning.
     candidates = {key: value for key, value in row.items() if is_test_key_name(key) or key == "examples"}
@@ -53,7 +53,8 @@ def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
 def _is_structured(value: Any) -> bool:
     """Whether a value is structured like a list or object of tests, even if the tests turn out to be invalid."""
     if isinstance(value, str):
-        return re.match(r"\s*(\[\s*)?[\[{]\s*[\"']", value) is not None and (holds_tests(value) or "input" not in value)
+        starts_like_json = re.match(r"\s*(\[\s*)?[\[{]\s*[\"']", value) is not None  # {"…, ["… or [{"…
+        return starts_like_json and (holds_tests(value) or "input" not in value)
     if isinstance(value, list):
         return holds_tests(value) or any(isinstance(item, dict | list) and item for item in value[:1])
     return isinstance(value, dict) and any(value.values())
@@ -79,6 +80,7 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     if (exported := ground_truth.exported_fields(row.get("ground_truth") or value_at(row, _VERL_TESTS))) is not None:
         all_keys = keys | {"prompt": statement} | jsonl.with_defaults(exported, defaults or {})
         return ground_truth.problem_of_keys(all_keys, record, source)
+    # `explicit` collects the judging keys that the row states itself. They override those derived from its tests.
     extra_info = row["extra_info"] if isinstance(row.get("extra_info"), dict) else {}
     explicit = {key: value for key, value in extra_info.items() if key in JUDGING_KEYS}
     explicit |= {key: value for key in _JUDGING_OPTION_KEYS if (value := value_at(row, key)) is not None}
@@ -87,13 +89,14 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
         tests = _read_row_tests(row, shape)
         explicit |= {key: value for key, value in tests.keys.items() if key in JUDGING_KEYS}
         judging_keys = _judging_keys(row, shape, tests, explicit, statement, defaults or {})
-        keys["prompt"] = _full_prompt(statement, row, shape, tests, judging_keys, is_whole="prompt" in keys)
+        keys["prompt"] = _full_prompt(statement, row, shape, tests, judging_keys, is_ready="prompt" in keys)
         keys["solution"] = parts.reference(row, shape)
         problem = jsonl.to_problem(Record(record.number, keys | judging_keys, record.unit), source)
     except (Unreadable, source.error) as error:
         fault = f"{source.at(record)}: the tests {error}" if isinstance(error, Unreadable) else str(error)
-        return Problem(keys["id"], statement, Language.PYTHON, keys.get("category"), fault=fault)
-    any_language = bool(tests.pairs and problem.cases) and "language" not in explicit | (defaults or {})
+        return Problem(keys["id"], statement, Language.PYTHON, category=keys.get("category"), fault=fault)
+    reads_stdin = bool(tests.pairs and problem.cases)
+    any_language = reads_stdin and "language" not in explicit | (defaults or {})
     one_test_per_line = problem.tests is not None and _has_bare_asserts(problem.tests, tests)
     return replace(
         problem, any_language=any_language, submissions=parts.submissions(row, shape), limit_per_test=one_test_per_line
@@ -117,7 +120,8 @@ def _read_row_tests(row: JSONObject, shape: Shape) -> RowTests:
     function = tests.function or first_value(row, shape.function)
     if shape.argument_lists and any(_is_assertion(*pair) for pair in tests.pairs):
         return _as_statements(tests, function)
-    if function is None and tests.pairs and (tests.are_calls or row.get("entry_point") is not None):
+    are_calls = tests.are_calls or row.get("entry_point") is not None
+    if function is None and tests.pairs and are_calls:
         starter_functions = re.findall(r"^[ \t]*def (?!__)(\w+)", _starter_code(row, shape), re.MULTILINE)
         function = row.get("entry_point") or (starter_functions[0] if len(starter_functions) == 1 else None)
         if function is None:
@@ -155,16 +159,16 @@ def _judging_keys(
     if shape.checker is not None:
         keys.pop("checker", None)
     language = NAMES.get(str((defaults | keys).get("language", "python")).strip().lower())
-    if tests.pairs and tests.function is None:
+    if tests.pairs and tests.function is None:  # a program that reads standard input
         derived = judging.keys_for_program(tests.pairs, question, by_tokens=shape.by_tokens)
         derived |= {"preamble": judging.PROGRAM_PREAMBLE} if language is Language.PYTHON else {}
-        if shape.checker is not None and (checker := value_at(row, shape.checker[0])) is not None:
-            keys["checker"] = {"source": checker, "convention": shape.checker[1]}
+        if shape.checker is not None and (checker := value_at(row, shape.checker.path)) is not None:
+            keys["checker"] = {"source": checker, "convention": shape.checker.convention}
         if "checker" in keys or "interactor" in keys:
             del derived["comparison"], derived["case_sensitive"]
         if "comparison" not in derived or "comparison" in defaults | keys:
-            derived.pop("tolerance", None)
-    elif tests.pairs:
+            derived.pop("tolerance", None)  # it belongs to the derived comparison, which is not used
+    elif tests.pairs:  # calls of a function
         signature = starter or (question if f"def {tests.function}(" in question else "")
         origin = " ".join(str(value_at(row, path)) for path in shape.origin).lower()
         derived = judging.keys_for_calls(
@@ -172,11 +176,11 @@ def _judging_keys(
         )
         keys = {key: value for key, value in keys.items() if key != "entry_point"}
         derived["preamble"] += keys.pop("preamble", "")
-    elif language is not Language.PYTHON:
+    elif language is not Language.PYTHON:  # test code in another language is used unchanged
         derived = {"tests": "\n".join(tests.statements)} if tests.statements else {}
-    elif tests.statements:
+    elif tests.statements:  # a list of Python asserts
         derived = judging.keys_for_asserts(tests.statements, question)
-    elif "tests" in keys:
+    elif "tests" in keys:  # a Python file of tests
         derived = judging.keys_for_file(str(keys.pop("tests")), str(keys.pop("entry_point", "")) or None, question)
         if shape.framework is not None:
             derived["framework"] = shape.framework
@@ -192,19 +196,21 @@ def _judging_keys(
 
 def _has_bare_asserts(suite: str, tests: RowTests) -> bool:
     """Whether each test is one line of the suite, so that each can have the whole time limit."""
-    if tests.pairs or suite.startswith("candidate = "):
+    if tests.pairs or suite.startswith("candidate = "):  # as `judging.keys_for_file` rewrites LeetCode's tests
         return True
     return bool(tests.statements) and all(re.fullmatch(r"assert .*", line) for line in tests.statements)
 
 
 def _full_prompt(
-    statement: str, row: JSONObject, shape: Shape, tests: RowTests, keys: JSONObject, *, is_whole: bool
+    statement: str, row: JSONObject, shape: Shape, tests: RowTests, keys: JSONObject, *, is_ready: bool
 ) -> str:
     """The statement, plus the instructions that it lacks: the language, starter code or function name."""
     language = NAMES.get(str(keys.get("language")).strip().lower())
-    if language is None or (is_whole and (language.info.title.lower() in statement.lower() or not tests.pairs)):
+    if language is None:
         return statement
     title, starter = language.info.title, _starter_code(row, shape).rstrip()
+    if is_ready and (title.lower() in statement.lower() or not tests.pairs):
+        return statement  # the row has a ready prompt, which already names the language or has tests that are code
     if "cases" in keys:
         request = f"Write a {title} program that reads from standard input and writes to standard output."
     elif starter.strip() and starter.strip() not in statement:

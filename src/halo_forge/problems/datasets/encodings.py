@@ -25,7 +25,8 @@ from halo_forge.types import JSONObject
 
 _NESTING_KEYS = ("test_cases", "unit_tests", "tests", "assert_case", "functional", "pytest", "test_code", "test")
 _PARALLEL_LIST_KEYS = (("inputs", "outputs"), ("input", "output"), ("stdin", "stdout"))
-_INPUT, _OUTPUT = ("input", "stdin", "inputs"), ("output", "expected_output", "outputs", "stdout", "expected")
+_INPUT_KEYS = ("input", "stdin", "inputs")
+_OUTPUT_KEYS = ("output", "expected_output", "outputs", "stdout", "expected")
 _CALL_TYPES = ("functional", "function_call")
 _TEST_CODE = re.compile(  # signs of test code: assert, def test, import, t.Fatal
     r"""(^|[;:{"']|\\n)[ \t]*assert\b|[Aa]ssert\w*([(!]|\.\w)|\braise \w*(Error|Exception)|\bdef (test|check)"""
@@ -66,10 +67,11 @@ def holds_tests(value: Any) -> bool:
         if not is_encoded(value):
             return _TEST_CODE.search(value) is not None
         keys = (match[1] for match in _JSON_KEY.finditer(value))
-        has_test_key = any(key in _INPUT or _is_test_key(key) for key in keys) and not _EMPTY_TESTS.fullmatch(value)
-        return value.startswith("e") or has_test_key or _TEST_CODE.search(value) is not None  # "e" starts zlib's Base64
+        has_key = any(key in _INPUT_KEYS or _is_test_key(key) for key in keys) and not _EMPTY_TESTS.fullmatch(value)
+        return value.startswith("e") or has_key or _TEST_CODE.search(value) is not None  # "e" starts zlib's Base64
     if isinstance(value, dict):
-        has_pairs = all(any(value.get(key) not in (None, [], "[]") for key in keys) for keys in (_INPUT, _OUTPUT))
+        has_input = any(value.get(key) not in (None, [], "[]") for key in _INPUT_KEYS)
+        has_pairs = has_input and any(value.get(key) not in (None, [], "[]") for key in _OUTPUT_KEYS)
         return has_pairs or any(_is_test_key(key) and item not in (None, [], {}) for key, item in value.items())
     return isinstance(value, list) and any(map(holds_tests, value[:20]))
 
@@ -106,9 +108,9 @@ def _from_object(value: JSONObject) -> RowTests:
     if "import_prefix" in keys:
         keys["preamble"] = keys.pop("import_prefix")
     function = keys.get("fn_name") or keys.get("func_name")
-    if keys.keys() & set(TEST_KEYS) - {"tests"}:
+    if keys.keys() & (set(TEST_KEYS) - {"tests"}):  # halo-forge's own keys, such as "cases"
         return RowTests(keys=keys)
-    for names in _PARALLEL_LIST_KEYS:
+    for names in _PARALLEL_LIST_KEYS:  # {"inputs": […], "outputs": […]}
         if all(name in keys for name in names):
             inputs, outputs = (decode_value(keys.pop(name)) for name in names)
             if not isinstance(inputs, list) or not isinstance(outputs, list):
@@ -119,7 +121,7 @@ def _from_object(value: JSONObject) -> RowTests:
     nesting_key = next((key for key in (*_NESTING_KEYS, "test_list", "testcases") if key in keys), None)
     if nesting_key is None:
         raise Unreadable(f"are an object with unknown keys: {', '.join(map(str, list(value)[:8]))}")
-    tests = read_tests(keys.pop(nesting_key))
+    tests = read_tests(keys.pop(nesting_key))  # {"test_cases": …}
     keys = {key: item for key, item in keys.items() if key not in _NESTING_KEYS}
     framework = {"framework": "pytest"} if nesting_key == "pytest" else {}
     return replace(tests, function=tests.function or function, keys=keys | framework | tests.keys)
@@ -128,7 +130,8 @@ def _from_object(value: JSONObject) -> RowTests:
 def _from_objects(items: list[JSONObject]) -> RowTests:
     pairs, functions, is_call_values = [], set(), set()
     for item in items:
-        input_key, output_key = (next((key for key in keys if key in item), None) for keys in (_INPUT, _OUTPUT))
+        input_key = next((key for key in _INPUT_KEYS if key in item), None)
+        output_key = next((key for key in _OUTPUT_KEYS if key in item), None)
         if input_key is None or output_key is None:
             raise Unreadable(f"need 'input' and 'output' in each, and one has: {', '.join(map(str, list(item)[:8]))}")
         pairs.append((item[input_key], item[output_key]))
@@ -139,4 +142,4 @@ def _from_objects(items: list[JSONObject]) -> RowTests:
         functions.add(str(function) if function else None)
     if len(is_call_values) > 1 or len(functions) > 1:
         raise Unreadable("call several functions, or mix calls with standard input")
-    return RowTests(tuple(pairs), next(iter(functions), None), True in is_call_values)
+    return RowTests(tuple(pairs), function=next(iter(functions), None), are_calls=any(is_call_values))

@@ -15,13 +15,13 @@ from typing import Any
 
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.datasets import tolerance
-from halo_forge.problems.datasets.unpack import Unreadable, as_json, parsed
+from halo_forge.problems.datasets.unpack import Unreadable, as_json, parse_literal
 from halo_forge.problems.fields import defines_check
 from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import JSONObject
 from halo_forge.verifiers.inside.names import free_names
 
-Pairs = Sequence[tuple[Any, Any]]
+Pairs = Sequence[tuple[Any, Any]]  # the input and the expected output of each test
 
 # Each test starts a new program, so list only modules that are already loaded by then and cost nothing to import.
 _MODULES = "string re collections heapq bisect copy math itertools functools operator sys json builtins typing"
@@ -97,9 +97,12 @@ def keys_for_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObj
             comparison = "fractions"
         if allowed != tolerance.DEFAULT:
             keys["tolerance"] = allowed.factor * 10.0**-allowed.digits
+    elif by_tokens:
+        comparison = "tokens"
     else:
         zeros_matter = _LEADING_ZERO.search(outputs) or _MENTIONS_LEADING_ZEROS.search(question)
-        comparison = "tokens" if by_tokens else "lines" if zeros_matter else "decimals"
+        comparison = "lines" if zeros_matter else "decimals"  # as decimals, 007 would equal 7
+    # Letter case is ignored only if the outputs have no words besides "yes" and "no".
     any_case = (by_tokens or _ANY_CASE.search(question) is not None) and _OTHER_WORD.search(outputs) is None
     return keys | {"comparison": comparison, "case_sensitive": not any_case}
 
@@ -127,30 +130,32 @@ def keys_for_calls(
     if not function.isidentifier():
         raise Unreadable(f"call {function!r}, which is not the name of a function")
     signature = re.search(rf"^[ \t]*def {function}\((.*?)\)(.*?):[ \t]*$", starter, re.MULTILINE | re.DOTALL)
-    parameters, returns = (signature[1], signature[2]) if signature else ("", "")
-    types = [part for part in re.split(r",(?![^[]*\])", parameters) if part.strip() not in ("self", "")]
+    parameter_list, returns = (signature[1], signature[2]) if signature else ("", "")
+    # Split at the commas outside of brackets, so that "a: Dict[str, int]" stays whole.
+    parameters = [part for part in re.split(r",(?![^[]*\])", parameter_list) if part.strip() not in ("self", "")]
     may_wrap = False  # whether the one-element lists around the expected results may be a part of the results
-    if all(isinstance(inputs, dict) for inputs, _ in pairs):
-        pairs = [(_as_positional(inputs, types), expected) for inputs, expected in pairs]
-    if all(isinstance(inputs, str) for inputs, _ in pairs):
-        calls = _parse_json_calls(pairs, types, as_lists=as_lists)
-    elif all(isinstance(inputs, list | tuple) for inputs, _ in pairs):
+    if all(isinstance(inputs, dict) for inputs, _ in pairs):  # {"a": 1, "b": 2}
+        pairs = [(_as_positional(inputs, parameters), expected) for inputs, expected in pairs]
+    if all(isinstance(inputs, str) for inputs, _ in pairs):  # "1\n2" or "[1, 2]"
+        calls = _parse_json_calls(pairs, parameters, as_lists=as_lists)
+    elif all(isinstance(inputs, list | tuple) for inputs, _ in pairs):  # [1, 2]
         calls = [(list(inputs), expected) for inputs, expected in pairs]
         if _are_wrapped([expected for _, expected in calls], returns, is_leetcode=is_leetcode):
-            calls, may_wrap = [(inputs, expected[0]) for inputs, expected in calls], not starter
+            calls = [(inputs, expected[0]) for inputs, expected in calls]
+            may_wrap = not starter
         calls = _unquoted(calls) if is_leetcode else calls
     else:
         raise Unreadable("need a list of arguments for each call")
-    node_kinds = [_node_kind(part) for part in (*types, returns)]
-    is_in_place = re.search(r"-> *None\b", returns) and types and any(expected is not None for _, expected in calls)
-    # If the function shadows a built-in such as ``sum``, import it explicitly, or the tests would call the built-in.
-    imported = (
-        f"from solution import {function} as _function; _is_method = False" if function in vars(builtins) else None
-    )
+    node_kinds = [_node_kind(part) for part in (*parameters, returns)]
+    # A function that returns nothing, but has expected results, changes its first argument.
+    is_in_place = re.search(r"-> *None\b", returns) and parameters and any(result is not None for _, result in calls)
+    use_bare_function = f"_function, _is_method = {function}, False"
+    if function in vars(builtins):  # such as ``sum``: import it explicitly, or the tests would call the built-in
+        use_bare_function = f"from solution import {function} as _function; _is_method = False"
     max_error = tolerance.for_expected([expected for _, expected in calls], question, is_leetcode=is_leetcode)
-    setup = (
+    setup = (  # `_helper` has the definitions of helpers/calls.py
         f"try: _function, _is_method = Solution().{function}, True",
-        "except (NameError, AttributeError): " + (imported or f"_function, _is_method = {function}, False"),
+        f"except (NameError, AttributeError): {use_bare_function}",
         f'_agrees = _helper["Calls"](_function, {"_is_method" if may_wrap else False}).agrees',
         *([f"_agrees.__self__.use_nodes({node_kinds!r}, ListNode, TreeNode)"] if any(node_kinds) else []),
         *(["_agrees.__self__.is_in_place = True"] if is_in_place else []),
@@ -164,15 +169,15 @@ def keys_for_calls(
 
 def _parse_json_calls(pairs: Pairs, parameters: Sequence[str], *, as_lists: bool) -> list[tuple[list[Any], Any]]:
     """Parse calls whose arguments are JSON: one value per line, one list, or (with `as_lists`) one object."""
-    arguments = [[parsed(line) for line in inputs.split("\n") if line.strip()] for inputs, _ in pairs]
+    arguments = [[parse_literal(line) for line in inputs.split("\n") if line.strip()] for inputs, _ in pairs]
     if as_lists and all(len(values) == 1 and _is_keyword_dict(values[0], parameters) for values in arguments):
         arguments = [[_as_positional(values[0], parameters)] for values in arguments]
-    is_packed = as_lists or len(parameters) > 1
-    are_lists = is_packed and all(len(values) == 1 and isinstance(values[0], list) for values in arguments)
+    may_be_lists = as_lists or len(parameters) > 1  # otherwise a lone list is the function's only argument
+    are_lists = may_be_lists and all(len(values) == 1 and isinstance(values[0], list) for values in arguments)
     calls = []
     for inputs, (_, expected) in zip(arguments, pairs, strict=True):
         with suppress(Unreadable):  # a string result may lack its quotes
-            expected = parsed(expected) if isinstance(expected, str) else expected
+            expected = parse_literal(expected) if isinstance(expected, str) else expected
         calls.append((inputs[0] if are_lists else inputs, expected))
     return calls
 
@@ -223,16 +228,18 @@ def _unquoted(calls: list[tuple[list[Any], Any]]) -> list[tuple[list[Any], Any]]
 def _node_kind(annotation: str) -> str:
     """``list`` or ``tree`` for a node, ``lists`` or ``trees`` for a list of nodes, and empty for any other type."""
     match = re.search(r"([Ll]ist\[.*)?\b(List|Tree)Node\b", annotation)
-    return "" if match is None else match[2].lower() + "s" * bool(match[1])
+    if match is None:
+        return ""
+    return match[2].lower() + ("s" if match[1] else "")
 
 
 def keys_for_asserts(statements: Sequence[str], question: str) -> JSONObject:
     """The problem's test keys (suite and preamble) for tests that are a list of asserts."""
     tests = "\n".join(statements) + "\n"
     called = set(re.findall(r"(?<![\w.])([A-Za-z_]\w*)\(", tests)) - _ASSERT_HELPER_NAMES
-    keys = {"tests": tests, "preamble": _function_preamble(called) + _node_source_for(tests)}
+    preamble = _function_preamble(called) + _node_source_for(tests)
     tolerant = tolerance.tolerant_asserts(list(statements), question, is_leetcode="Solution()" in tests)
-    keys["tests"] = "\n".join(tolerant) + "\n"
+    keys = {"tests": "\n".join(tolerant) + "\n", "preamble": preamble}
     return keys if (name := _tested_builtin(tests, question)) is None else keys | {"entry_point": name}
 
 
@@ -260,12 +267,13 @@ def keys_for_file(tests: str, entry_point: str | None, question: str) -> JSONObj
     If LeetCode's ``check(candidate)`` only asserts, each assert becomes a statement of its own.
     """
     if defines_check(tests) and (call := re.search(r"^check\(\s*([\w.()]+?)\s*\)\s*\Z", tests, re.MULTILINE)):
-        tests, entry_point = tests[: call.start()], call[1]
+        tests, entry_point = tests[: call.start()], call[1]  # drop a final ``check(f)``: the judge calls it
     if entry_point is None or not entry_point.startswith("Solution()"):
         return {"tests": tests, "entry_point": entry_point}
     preamble = _function_preamble([]) + _node_source_for(tests)
     head, *body = filter(str.strip, tests.split("\n"))
-    if head.strip() == "def check(candidate):" and all(re.fullmatch(r"    assert .*[^\\,([{]", line) for line in body):
+    has_only_one_line_asserts = all(re.fullmatch(r"    assert .*[^\\,([{]", line) for line in body)
+    if head.strip() == "def check(candidate):" and has_only_one_line_asserts:
         asserts = tolerance.tolerant_asserts(list(map(str.strip, body)), question, is_leetcode=True)
         tests = "\n".join([f"candidate = {entry_point}", *asserts]) + "\n"
     return {"tests": tests, "entry_point": entry_point, "preamble": preamble}

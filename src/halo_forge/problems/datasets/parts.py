@@ -67,7 +67,7 @@ def _message_text(content: Any) -> str:
 def limits(row: JSONObject, shape: Shape) -> JSONObject:
     """The keys ``time_limit`` and ``memory_limit``, if the row has usable values for them."""
     time = row.get("time_limit")
-    if isinstance(time, dict):
+    if isinstance(time, dict):  # {"seconds": 1, "nanos": 500000000} becomes "1.500000000 s"
         time = f"{time.get('seconds') or 0}.{time.get('nanos') or 0:0>9} s"
     seconds = _parse_limit(time, shape.seconds, _SECONDS_PER_UNIT)
     megabytes = _parse_limit(row.get("memory_limit"), shape.megabytes, _MB_PER_UNIT)
@@ -87,8 +87,8 @@ def _parse_limit(value: Any, bare_factor: float, units: dict[str, float]) -> flo
     if not amounts:
         return 0.0
     number, unit = amounts[-1]
-    factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0) if unit else bare_factor
-    return float(number) * factor
+    unit_factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0)
+    return float(number) * (unit_factor if unit else bare_factor)
 
 
 def reference(row: JSONObject, shape: Shape) -> str | None:

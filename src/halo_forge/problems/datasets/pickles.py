@@ -14,7 +14,7 @@ _SCALARS = frozenset(
     | {"BININT", "BININT1", "BININT2", "LONG1", "LONG4", "BINFLOAT"}
 )
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
-_ITEMS_POPPED = {"APPEND": 1, "SETITEM": 2}  # APPENDS and SETITEMS pop everything since the last mark
+_ITEMS_POPPED = {"APPEND": 1, "SETITEM": 2}
 
 
 def plain_data(pickled: bytes, budget: int) -> Any:
@@ -38,27 +38,21 @@ def plain_data(pickled: bytes, budget: int) -> Any:
                 memo[len(memo) if argument is None else argument] = stack[-1]
             elif name in ("BINGET", "LONG_BINGET"):
                 stack.append(memo[argument])
-                budget -= _repeated_string_length(stack[-1])
+                if not isinstance(stack[-1], str):  # a repeated list or dict could be cyclic, or grow hugely
+                    raise ValueError("it has the same list or object twice")
+                budget -= len(stack[-1])
                 if budget < 0:
                     raise ValueError("it repeats too much")
-            elif name.removesuffix("S") in _ITEMS_POPPED:
-                _fill_container(stack, len(stack) - _ITEMS_POPPED[name] if name in _ITEMS_POPPED else marks.pop(), name)
+            elif name in _ITEMS_POPPED:
+                _fill_container(stack, len(stack) - _ITEMS_POPPED[name], name)
+            elif name in ("APPENDS", "SETITEMS"):  # these pop everything since the last mark
+                _fill_container(stack, marks.pop(), name)
             elif name not in _IGNORED:
                 raise ValueError(f"it has the instruction {name}")
         (value,) = stack
     except (LookupError, TypeError, AttributeError):
         raise ValueError("it is damaged") from None
     return value
-
-
-def _repeated_string_length(repeated: Any) -> int:
-    """The length of a string that a pickle refers to again.
-
-    Any other repeated value raises `ValueError`: a repeated list or dict could be cyclic or grow hugely.
-    """
-    if not isinstance(repeated, str):
-        raise ValueError("it has the same list or object twice")
-    return len(repeated)
 
 
 def _fill_container(stack: list[Any], start: int, name: str) -> None:

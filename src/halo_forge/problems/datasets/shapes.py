@@ -10,12 +10,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from halo_forge.problems.datasets.unpack import Unreadable, decode_value
 from halo_forge.types import JSONObject
 
 Paths = tuple[str, ...]
+
+
+class CheckerColumn(NamedTuple):
+    path: str
+    convention: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +87,7 @@ class Shape:
     megabytes: float = 1.0
     framework: str | None = None
     by_tokens: bool = False
-    checker: tuple[str, str] | None = None
+    checker: CheckerColumn | None = None
     not_judged: Mapping[str, str] = field(default_factory=dict)
     remarks: Mapping[str, str] = field(default_factory=dict)
 
@@ -110,7 +115,7 @@ SHAPES: Mapping[str, Shape] = {
         sections={"input_format": "Input", "output_format": "Output", "examples": "Examples", "note": "Note"},
         tests=("official_tests",),
         by_tokens=True,
-        checker=("generated_checker", "open-r1"),
+        checker=CheckerColumn("generated_checker", convention="open-r1"),
         not_judged={"interaction_format": "it is interactive, and has no interactor"},
         remarks={"generated_tests": "only the official tests are run; the generated ones are in files of their own"},
     ),
@@ -129,29 +134,29 @@ SHAPES: Mapping[str, Shape] = {
         reference=("correct_submissions",),
         seconds=0.001,
         by_tokens=True,
-        checker=("checker", "testlib"),
+        checker=CheckerColumn("checker", convention="testlib"),
     ),
     "hardtests": Shape(
         {"pid", "test_cases"}.issubset,
         tests=("test_cases",),
-        checker=("test_cases_kit.output_judging_function", "function"),
+        checker=CheckerColumn("test_cases_kit.output_judging_function", convention="function"),
     ),
     "rstar-coder": Shape({"inputs", "outputs", "func_name"}.issubset, argument_lists=True),
     "kodcode": Shape(_has_any_key("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
     "opencodeinstruct": Shape({"unit_tests", "input", "output"}.issubset, statement=("input",), reference=("output",)),
 }
-USUAL = Shape(lambda row: True)  # the default layout, for rows that fit no entry of `SHAPES`
+DEFAULT_SHAPE = Shape(lambda row: True)  # for rows that fit no entry of `SHAPES`
 
 
 def shape_of(row: JSONObject) -> Shape:
-    """The column layout (`Shape`) of the published data set that a row fits, or `USUAL` if it fits none.
+    """The column layout (`Shape`) of the published data set that a row fits, or `DEFAULT_SHAPE` if it fits none.
 
-    A row that was converted for a trainer may still have the columns of its source. It gets `USUAL` too, unless the
-    source's layout judges more exactly.
+    A row that was converted for a trainer may still have the columns of its source. It gets the default too, unless
+    the source's layout judges more exactly.
     """
-    shape = next((shape for shape in SHAPES.values() if shape.fits(row)), USUAL)
+    shape = next((shape for shape in SHAPES.values() if shape.fits(row)), DEFAULT_SHAPE)
     if is_for_a_trainer(row) and not shape.by_tokens and shape.checker is None:  # those shapes judge more exactly
-        return USUAL
+        return DEFAULT_SHAPE
     return shape
 
 
@@ -167,7 +172,7 @@ def value_at(row: JSONObject, path: str) -> Any:
         with suppress(Unreadable):
             value = decode_value(value)
         if isinstance(value, list) and step.isdecimal():
-            value = dict(enumerate(value)).get(int(step))
+            value = value[int(step)] if int(step) < len(value) else None
         else:
             value = value.get(step) if isinstance(value, dict) else None
     return None if value in ("", [], {}) or (isinstance(value, str) and value.isspace()) else value

@@ -60,6 +60,7 @@ def from_statement(question: str) -> Tolerance:
 
 
 def _parse_tolerance(number: re.Match[str]) -> Tolerance:
+    """Convert a match of `_NUMBER`. The 5 is `times` in ``5 * 10^-3``, `lead` in ``5e-3``, and `last` in ``0.005``."""
     digits = int(number["power"] or len(number["zeros"]) + 1)
     return Tolerance(digits, factor=int(number["times"] or number["lead"] or number["last"] or 1))
 
@@ -85,8 +86,8 @@ def _floats(value: Any) -> list[float]:
 
 def tolerant_asserts(lines: list[str], question: str, *, is_leetcode: bool) -> list[str]:
     """Rewrite each ``assert CALL == LITERAL`` to allow the tolerance of `for_expected`; keep the other lines."""
-    if not any(re.search(r"[0-9]\.[0-9]", line.rpartition("==")[2]) for line in lines):  # parsing is slow
-        return lines
+    if not any(re.search(r"[0-9]\.[0-9]", line.rpartition("==")[2]) for line in lines):
+        return lines  # no float is expected, and parsing is slow
     equalities = {number: sides for number, line in enumerate(lines) if (sides := _split_equality(line)) is not None}
     tolerance = for_expected([value for _, _, value in equalities.values()], question, is_leetcode=is_leetcode)
     if tolerance is None:

@@ -23,7 +23,7 @@ _MAX_LAYERS = 4  # how many times a value may have been encoded
 # The start of a list or an object, such as {"a": or [1, or of one inside a JSON string
 _STRUCTURE = re.compile(r"""\s*(\{\s*(["'][\w ]*["']\s*:|\})|\[\s*([][{"'0-9-]|true|false|null))|"[\[{]""")
 _BASE64_ZLIB = re.compile(r"e[AFJN][A-Za-z0-9+/]{14,}={0,2}\s*\Z")  # zlib's header in base64
-# Under these keys, ``None`` is a test's real input or output, so `plain` keeps it.
+# Under these keys, ``None`` is a test's real input or output, so `to_plain` keeps it.
 _TEST_VALUE_KEYS = frozenset({"input", "inputs", "output", "outputs"})
 
 
@@ -46,7 +46,7 @@ def is_source(value: Any) -> bool:
         return False
     try:
         decode_value(value)
-    except Unreadable:
+    except Unreadable:  # a shell test, unless it starts like a damaged list of tests: [{… or ["assert …
         return value.lstrip().startswith("[") and re.match(r'\s*\[\s*(\{|"\s*(\\n)?assert)', value) is None
     return False
 
@@ -59,11 +59,11 @@ def decode_value(value: Any) -> Any:
     for _ in range(_MAX_LAYERS):
         if not isinstance(value, str) or not is_encoded(value):
             break
-        value = unpickle(value) if value.startswith("e") else parsed(value)  # base64 of zlib starts with "e"
+        value = unpickle(value) if value.startswith("e") else parse_literal(value)  # base64 of zlib starts with "e"
     return value
 
 
-def parsed(text: str) -> Any:
+def parse_literal(text: str) -> Any:
     """The value of JSON or of a Python literal. Integers may have any length."""
     try:
         return json.loads(text, parse_int=_integer, strict=False)
@@ -88,7 +88,7 @@ def as_json(value: Any) -> str:
         return json.dumps(value)
     except TypeError as error:
         raise Unreadable(f"hold a value that is no JSON: {error}") from None
-    except ValueError:
+    except ValueError:  # an integer is too long; `Decimal` has no such limit
         if isinstance(value, dict):
             return "{" + ", ".join(f"{json.dumps(str(key))}: {as_json(item)}" for key, item in value.items()) + "}"
         return str(Decimal(value)) if isinstance(value, int) else f"[{', '.join(map(as_json, value))}]"
@@ -106,14 +106,14 @@ def unpickle(packed: str) -> Any:
         raise Unreadable(f"are no zipped pickle of plain data in base64: {error}") from None
 
 
-def plain(value: Any, *, keeps_null: bool = False) -> Any:
+def to_plain(value: Any, *, keeps_null: bool = False) -> Any:
     """Convert a row to plain JSON types: arrays become lists, and keys whose value is null or NaN are dropped."""
     if isinstance(value, str):
         return value
     if hasattr(value, "tolist"):
         value = value.tolist()
     if isinstance(value, Mapping):
-        items = {key: plain(item, keeps_null=keeps_null or key in _TEST_VALUE_KEYS) for key, item in value.items()}
+        items = {key: to_plain(item, keeps_null=keeps_null or key in _TEST_VALUE_KEYS) for key, item in value.items()}
         missing = {key for key, item in items.items() if item is None or item != item}  # pandas writes NaN for None
         return {key: item for key, item in items.items() if keeps_null or key in _TEST_VALUE_KEYS or key not in missing}
-    return [plain(item, keeps_null=keeps_null) for item in value] if isinstance(value, list | tuple) else value
+    return [to_plain(item, keeps_null=keeps_null) for item in value] if isinstance(value, list | tuple) else value

@@ -47,7 +47,7 @@ def load(name: str, root: Path, source: Source, selection: Selection) -> Problem
         raise source.bad(f"{note}; choose another one")
     # `build_set` applies the selection. The problems exist already, so its records are only their numbers.
     records = (Record(number, {}, "exercise") for number in range(1, len(kept) + 1))
-    form = Format(keys=frozenset(), recognises=bool, to_problem=lambda record, _: kept[record.number - 1])
+    form = Format(keys=frozenset(), recognises=lambda _: False, to_problem=lambda record, _: kept[record.number - 1])
     problem_set = build_set(name, source.name, records, form, source, selection)
     notes = (*problem_set.notes, note) if left_out else problem_set.notes
     return replace(problem_set, notes=notes, left_out=problem_set.left_out | set(left_out))
@@ -71,6 +71,6 @@ def _read_exercise(directory: Path) -> Problem:
         category=language.value,
         limits=_LIMITS.get(name, LimitOverrides()),
     )
-    framework_files = project.dependencies.setup_files
+    framework_files = project.dependencies.setup_files  # such as test/catch.hpp, which only looks like a test
     visible_paths = tuple(path for path in project.paths() if path in framework_files or not exercise.is_test(path))
     return with_project(problem, replace(project, shown=visible_paths), exercise.helpers)

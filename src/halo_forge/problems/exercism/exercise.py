@@ -14,10 +14,11 @@ from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Tree
 
 CONFIG = ".meta/config.json"
-_TASK_FILES = (".docs/introduction.md", ".docs/instructions.md", ".docs/instructions.append.md")
+_INSTRUCTIONS = ".docs/instructions.md"
+_TASK_FILES = (".docs/introduction.md", _INSTRUCTIONS, ".docs/instructions.append.md")
 _IGNORED_NAMES = LEFT_OUT | {"target", "build", ".gradle", "gradle", "gradlew", "gradlew.bat"}  # build tools' files
 _BUILD_FILES = ("Cargo.toml", "CMakeLists.txt")  # not editable, because an answer could change the tests there
-_PARENT_IMPORT = re.compile(r"""(\b(?:from|import|require)\s*\(?\s*['"])\.\./""")
+_PARENT_IMPORT = re.compile(r"""(\b(?:from|import|require)\s*\(?\s*['"])\.\./""")  # from '../, require("../
 _TEST_PATH = re.compile(r"_test\.\w+$|\.spec\.\w+$|^(src/)?tests?/")
 
 
@@ -50,9 +51,9 @@ class Exercise:
             stubs = tuple(path for path in roles["solution"] if path not in _BUILD_FILES)
             tests, examples = tuple(roles["test"]), tuple(roles.get("example") or roles["exemplar"])
             helpers = tuple(path for path in roles.get("editor", ()) if not _TEST_PATH.search(path))
-            missing = [path for path in (*stubs, *tests, *examples, _TASK_FILES[1]) if path not in all_files.files]
+            missing = [path for path in (*stubs, *tests, *examples, _INSTRUCTIONS) if path not in all_files.files]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-            stubs = ()
+            stubs = ()  # raises the error below
         if not (stubs and tests and examples):
             raise ValueError(f"{CONFIG} does not name the 'solution', 'test' and 'example' under 'files'")
         if missing:

@@ -25,7 +25,7 @@ def _project(exercise: Exercise, build: str, test: str, files: Mapping[str, str]
 
 
 _GXX = "g++ -std=c++17 -pthread"
-_CATCH = ("test/catch.hpp", "test/tests-main.cpp")
+_CATCH_HEADER, _CATCH_MAIN = "test/catch.hpp", "test/tests-main.cpp"  # the test framework Catch2
 
 
 def _cpp(exercise: Exercise) -> Project:
@@ -33,7 +33,8 @@ def _cpp(exercise: Exercise) -> Project:
     build = f'{_GXX} -Wall -Wextra -Wpedantic -Werror -DEXERCISM_RUN_ALL_TESTS {sources} "$PREBUILT/main.o" -o tests'
     if "TBB" in exercise.text("CMakeLists.txt"):  # <execution> needs the TBB library if that is installed
         build += " $(test -d /usr/include/tbb && echo -ltbb)"
-    main = Dependencies(setup=f'{_GXX} -c {_CATCH[1]} -o "$PREBUILT/main.o"', setup_files=_CATCH)
+    compile_main = f'{_GXX} -c {_CATCH_MAIN} -o "$PREBUILT/main.o"'
+    main = Dependencies(setup=compile_main, setup_files=(_CATCH_HEADER, _CATCH_MAIN))
     return replace(_project(exercise, build, './tests --reporter junit --out "$REPORT"'), dependencies=main)
 
 

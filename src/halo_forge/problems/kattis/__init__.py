@@ -60,7 +60,7 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
         return problem
 
     records = (Record(number, {"id": problem_id}, "package") for number, problem_id in enumerate(paths, 1))
-    form = Format(keys=frozenset({"id"}), recognises=bool, to_problem=to_problem, limits=LIMITS)
+    form = Format(keys=frozenset({"id"}), recognises=lambda _: False, to_problem=to_problem, limits=LIMITS)
     problems = build_set(name, source.name, records, form, source, selection)
     findings = tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ids_by_finding.items())
     return replace(problems, findings=findings, caveats=caveats_of(findings, problems.problems))

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from halo_forge.problems.kattis.package import Package, PackageError, as_words, mapping, number
+from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
 from halo_forge.types import Case, JSONObject
 
 _MAX_DEPTH = 20  # maximum nesting of test groups; symlinks may form a loop
+_NOT_INHERITED = ("max_score", "score_aggregation", "scoring")
 _SECRET_SCORE = 100  # the format's default maximum for data/secret
 
 
@@ -27,8 +28,8 @@ def read_cases(package: Package) -> tuple[Case, ...]:
 
 def _settings(package: Package, group: Path, inherited: JSONObject) -> JSONObject:
     group_settings = package.yaml(group / "testdata.yaml") | package.yaml(group / "test_group.yaml")
-    kept = {key: value for key, value in inherited.items() if key not in ("max_score", "score_aggregation", "scoring")}
-    return kept | group_settings
+    inheritable = {key: value for key, value in inherited.items() if key not in _NOT_INHERITED}
+    return inheritable | group_settings
 
 
 def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterator[Case]:
@@ -57,7 +58,7 @@ def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterat
         answer = path.with_suffix(".ans")
         expected = "" if "interactive" in package.types and not answer.exists() else _text(package, answer)
         common_args = as_words(package.settings.get("validator_flags"))
-        yield Case(_text(package, path), expected, (*common_args, *args), full_score)
+        yield Case(_text(package, path), expected, args=(*common_args, *args), full_score=full_score)
 
 
 def _text(package: Package, path: Path) -> str:
@@ -69,16 +70,17 @@ def _text(package: Package, path: Path) -> str:
 
 def _full_score(package: Package, group: Path, settings: JSONObject, member_count: int) -> float | None:
     """The maximum score of one case of this group; ``None`` if cases are not scored or have no maximum."""
-    if not member_count or mapping(package.settings.get("grading")).get("objective") == "min":
+    if not member_count or as_dict(package.settings.get("grading")).get("objective") == "min":
         return None
     if package.is_legacy:
         if "score" not in package.types:
             return None
-        maximum = number(next(reversed(as_words(settings.get("range"))), None))
+        score_range = as_words(settings.get("range"))  # such as "0 100"
+        maximum = as_number(score_range[-1]) if score_range else None
         is_sum = {"min", "max", "avg"}.isdisjoint(as_words(settings.get("grader_flags")))
     else:
         if "scoring" not in package.types:
             return None
-        maximum = number(settings.get("max_score", _SECRET_SCORE if group.name == "secret" else None))
+        maximum = as_number(settings.get("max_score", _SECRET_SCORE if group.name == "secret" else None))
         is_sum = settings.get("score_aggregation") != "min"
     return maximum / member_count if maximum is not None and is_sum else maximum

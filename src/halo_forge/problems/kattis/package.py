@@ -35,7 +35,7 @@ class Package:
         self.settings = self.yaml(path / METADATA)
         self.is_legacy = str(self.settings.get("problem_format_version", "legacy")).startswith("legacy")
         self.types = {*as_words(self.settings.get("type")), *as_words(self.settings.get("validation"))}
-        for name, value in mapping(self.settings.get("constants")).items():
+        for name, value in as_dict(self.settings.get("constants")).items():
             variants = value if isinstance(value, dict) else {"value": value}
             self._constants |= {f"{name}.{variant}": str(text) for variant, text in variants.items()}
             self._constants[name] = str(variants.get("value"))
@@ -89,7 +89,7 @@ class Package:
 
     def time_limit(self) -> float | None:
         """The time limit in seconds, from ``problem.yaml`` or the files of BAPCtools and DOMjudge."""
-        limit = mapping(self.settings.get("limits")).get("time_limit")
+        limit = as_dict(self.settings.get("limits")).get("time_limit")
         if limit is None and (path := self.path / ".timelimit").is_file():
             limit = self.text(path).strip()
         if limit is None and (path := self.path / "domjudge-problem.ini").is_file():
@@ -98,25 +98,25 @@ class Package:
 
     def memory_limit(self) -> int | None:
         """The memory limit in MiB, or ``None`` if the package states none."""
-        limit = _parse_limit(mapping(self.settings.get("limits")).get("memory"), "memory", MAX_MEMORY_MB, "MiB")
+        limit = _parse_limit(as_dict(self.settings.get("limits")).get("memory"), "memory", MAX_MEMORY_MB, "MiB")
         return None if limit is None else math.ceil(limit)
 
     def output_limit(self) -> int | None:
         """The output limit in bytes, or ``None`` if the package states none."""
-        limit = _parse_limit(mapping(self.settings.get("limits")).get("output"), "output", MAX_MEMORY_MB, "MiB")
+        limit = _parse_limit(as_dict(self.settings.get("limits")).get("output"), "output", MAX_MEMORY_MB, "MiB")
         return None if limit is None else math.ceil(limit * 1024 * 1024)
 
 
 def _parse_limit(value: object, kind: str, maximum: float, unit: str) -> float | None:
     if value is None:
         return None
-    limit = number(value)
+    limit = as_number(value)
     if limit is None or not 0 < limit <= maximum:
         raise PackageError(f"its {kind} limit is {value!r:.40}; write a number of {unit} up to {maximum:.0f}")
     return limit
 
 
-def number(value: object) -> float | None:
+def as_number(value: object) -> float | None:
     """A number or a numeric string as a finite float; otherwise ``None``."""
     try:
         result = float(str(value))
@@ -132,6 +132,6 @@ def as_words(value: object) -> tuple[str, ...]:
     return () if value is None else tuple(str(value).split())
 
 
-def mapping(value: object) -> dict[Any, Any]:
+def as_dict(value: object) -> dict[Any, Any]:
     """The value if it is a dict, otherwise an empty dict."""
     return value if isinstance(value, dict) else {}

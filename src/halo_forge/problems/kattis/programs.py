@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import quote
 from halo_forge.problems.code_prompts import parse_python
-from halo_forge.problems.kattis.package import Package, PackageError, as_words, mapping, number
+from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
 from halo_forge.types.languages import ENDINGS, Language
 
@@ -55,7 +55,7 @@ def read_validator(package: Package) -> Checker | None:
         return None
     if len(programs) != 1:
         raise PackageError(f"it has {len(programs)} output validators that halo-forge can run; exactly one is needed")
-    files = _files(package, programs[0])
+    files = _source_texts(package, programs[0])
     main = "run" if "run" in files or "build" in files else _find_main_file(files)
     if main is None:
         raise PackageError(f"{package.name(programs[0])} has no program in a language that halo-forge can run")
@@ -88,7 +88,7 @@ def _has_source(package: Package, program: Path) -> bool:
     )
 
 
-def _files(package: Package, program: Path) -> dict[str, str]:
+def _source_texts(package: Package, program: Path) -> dict[str, str]:
     """The text files of a program, by their paths in it. Compiled files that were left there are skipped."""
     paths = [path for path in _files_of(package, program) if b"\0" not in package.read(path)]
     root = program if program.is_dir() else program.parent
@@ -116,7 +116,7 @@ def default_comparison(arguments: Sequence[str]) -> OutputComparison:
     for flag in flags:
         if flag in ("case_sensitive", "space_change_sensitive"):
             switches.add(flag)
-        elif flag in _TOLERANCES and (tolerance := number(next(flags, None))) is not None:
+        elif flag in _TOLERANCES and (tolerance := as_number(next(flags, None))) is not None:
             tolerances[flag] = tolerance
         else:
             raise PackageError(f"the flag {quote(flag)} of the default output validator is unknown or lacks its number")
@@ -126,13 +126,13 @@ def default_comparison(arguments: Sequence[str]) -> OutputComparison:
     if is_exact:
         raise PackageError("space_change_sensitive together with a tolerance is not supported")
     both, absolute, relative = (tolerances.get(flag, 0.0) for flag in _TOLERANCES)
-    return OutputComparison(Match.FLOATS, max(both, absolute), case_sensitive, max(both, relative))
+    return OutputComparison(Match.FLOATS, max(both, absolute), case_sensitive, relative_tolerance=max(both, relative))
 
 
 def read_submissions(package: Package) -> tuple[Submission, ...]:
     """The submissions for which a folder's name or ``submissions.yaml`` states a verdict."""
     root = package.path / "submissions"
-    yaml_rules = {str(glob): mapping(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
+    yaml_rules = {str(glob): as_dict(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
     folders = _LEGACY_RULES_BY_FOLDER if package.is_legacy else _RULES_BY_FOLDER
     # submissions.yaml adds rules, and overrides single keys of the folders' default rules.
     rules = {**yaml_rules, **{folder: rule | yaml_rules.get(folder, {}) for folder, rule in folders.items()}}
@@ -148,18 +148,21 @@ def read_submissions(package: Package) -> tuple[Submission, ...]:
 def _matches(glob: str, name: str) -> bool:
     """Whether a glob with ``*`` and ``{a,b}`` names a submission or its folder."""
 
-    def pattern(part: re.Match[str]) -> str:
+    def translate(part: re.Match[str]) -> str:
         if part["choices"] is not None:
             return f"(?:{'|'.join(re.escape(choice.strip()) for choice in part['choices'].split(','))})"
         return "[^/]*" if part[0] == "*" else re.escape(part[0])
 
-    return re.match(re.sub(r"\{(?P<choices>[^{}]*)\}|.", pattern, glob.rstrip("/")) + r"(?:/|\Z)", name) is not None
+    regex = re.sub(r"\{(?P<choices>[^{}]*)\}|.", translate, glob.rstrip("/"))
+    return re.match(regex + r"(?:/|\Z)", name) is not None
 
 
 def _expected_outcomes(rules: list[JSONObject]) -> Iterator[Outcome]:
     """Yield the outcomes that the rules permit for a submission, including a pass unless they require a failure."""
     rules = [rule for rule in rules if "permitted" in rule or "required" in rule]
-    for verdict, outcomes in _OUTCOMES.items() if rules else ():
+    if not rules:
+        return
+    for verdict, outcomes in _OUTCOMES.items():
         keys = ("permitted", "required") if verdict == "AC" else ("permitted",)
         if all(verdict in as_words(rule[key]) for rule in rules for key in keys if key in rule):
             yield from outcomes
@@ -169,7 +172,7 @@ def _submission(package: Package, name: str, path: Path, expected: tuple[Outcome
     """Read a submission. If it has several files, it gets no language and is not run, as an answer is one file."""
     paths = _files_of(package, path)
     if len(paths) != 1 or (language := _language(paths[0].name)) is None:
-        return Submission(name, None, "", expected)
+        return Submission(name, language=None, source="", expected=expected)
     source = package.plain_text(paths[0])  # constants are not substituted, as in BAPCtools: {{n}} is valid code
     is_python_2 = _PYTHON_2.match(source) or (language is Language.PYTHON and _needs_python_2(source))
     return Submission(name, None if is_python_2 else language, source, expected)

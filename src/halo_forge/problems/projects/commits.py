@@ -62,7 +62,8 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
     roles = Roles(tuple(fields.sources), tuple(fields.supplied))
     commit = Commit(fields.origin, tuple(fields.ecosystems), tuple(fields.roots), roles=roles)
     commit = replace(commit, variables=tuple(fields.variables), tests_to_fix=len(fields.tests_to_fix))
-    project = commit_project(tested if fields.shows_tests else before, tested, after, fields.test, commit)
+    start = tested if fields.shows_tests else before  # the tree that the agent gets
+    project = commit_project(start, tested, after, fields.test, commit)
     return replace(
         problem,
         project=replace(project, build=fields.build, expected_tests=(*fields.tests_to_fix, *fields.tests_to_keep)),
@@ -79,10 +80,7 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
 
 
 def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: Commit) -> Project:
-    """The project of a commit, without expected tests.
-
-    An agent starts in `before`. `tested` has the source of `before` and the tests of `after`.
-    """
+    """The project of a commit, without expected tests. An agent starts in `before`."""
     hidden = differing(before, tested)
     old_test_files = {path: before.files[path] for path in hidden if path in before.files}
     changed = differing(tested, after)

@@ -157,11 +157,14 @@ def _validate_paths(project: Project, shown: tuple[str, ...]) -> None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is a directory; name files, such as {path}/*")
     for pattern in shown:
         if not any(matches(path, pattern) for path in paths):
-            suggestion = closest(pattern, paths)
-            advice = "check the path" if suggestion is None else f"did you mean {quote(suggestion)}?"
-            raise ValueError(f"the project has no file {quote(pattern)} to show; {advice}")
+            raise ValueError(f"the project has no file {quote(pattern)} to show; {_advice(pattern, paths)}")
     if not project.expected_tests and not project.reference:
         raise ValueError("'project' does not say which tests have to pass; add 'expected_tests' or a 'reference'")
+
+
+def _advice(unmatched_pattern: str, paths: list[str]) -> str:
+    suggestion = closest(unmatched_pattern, paths)
+    return "check the path" if suggestion is None else f"did you mean {quote(suggestion)}?"
 
 
 def _validate_hidden(project: Project, shown: tuple[str, ...]) -> None:
@@ -169,8 +172,7 @@ def _validate_hidden(project: Project, shown: tuple[str, ...]) -> None:
     paths = project.paths()
     for pattern in project.hidden or ():
         if not any(is_below(path, pattern) for path in paths):
-            suggestion = closest(pattern, paths)
-            advice = "check the path" if suggestion is None else f"did you mean {quote(suggestion)}?"
+            advice = _advice(pattern, paths)
             raise ValueError(f"the project has no file or directory {quote(pattern)} to hide; {advice}")
     for path in paths:
         if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, glob) for glob in shown)):

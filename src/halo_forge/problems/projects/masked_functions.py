@@ -61,7 +61,7 @@ def with_masked_function(problem: Problem, fields: MaskedFunctionRecord, tree: T
         test="",
         files={fields.path: "\n".join(masked)},
         expected_tests=tuple(dict.fromkeys(fields.tests)),
-        task=problem.prompt.rpartition(f"\n\n{_REQUEST_START}")[0] or None,
+        task=problem.prompt.rpartition(f"\n\n{_REQUEST_START}")[0] or None,  # the prompt without `answer_request`
     )
     function = MaskedFunction(fields.name, fields.line, tuple(fields.roots), original)
     problem = replace(problem, project=project, blank=function)
@@ -78,8 +78,9 @@ def _as_fill_in_the_middle(problem: Problem, body: str, tokens: int) -> Problem:
     suffix_budget = max(int(budget * _SUFFIX_SHARE), budget - len(before))
     if len(after) > suffix_budget:
         after = after[: after.rfind("\n", 0, suffix_budget) + 1]
-    if len(before) > budget - len(after):
-        before = before[len(before) - (budget - len(after)) - 1 :].partition("\n")[2]
+    excess = len(before) + len(after) - budget
+    if excess > 0:
+        before = before[excess - 1 :].partition("\n")[2]  # from the first line that starts at `excess` or later
     return replace(
         problem, prompt=before, suffix=after, prompt_is_code=True, solution=body, solution_form=SampleForm.COMPLETION
     )

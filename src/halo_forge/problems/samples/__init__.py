@@ -93,9 +93,8 @@ def _read_numbered_samples(
 
 
 def count_samples(path: str, problem_set: ProblemSet) -> Counter[str]:
-    """The number of samples of each problem.
+    """The number of samples of each problem. This reads the whole file, so its errors are found before judging starts.
 
-    This reads the whole file, so that errors in it are found before judging starts. The file cannot be a pipe, because
-    it is read again later.
+    The file cannot be a pipe, because it is read again later.
     """
     return Counter(problem_id for _, (problem_id, _) in _read_numbered_samples(path, problem_set))

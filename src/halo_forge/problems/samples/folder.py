@@ -30,10 +30,8 @@ _COMPLETIONS_FILE = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")
 def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[GivenSample]:
     programs, completions = _program_files(path, source), _completion_files(path, source)
     if programs and completions:
-        message = (
-            f"it holds programs ({_relative(path, programs[0])}) and completions ({_relative(path, completions[0])})"
-        )
-        raise source.bad(f"{message}; keep them apart")
+        program_name, completion_name = _relative(path, programs[0]), _relative(path, completions[0])
+        raise source.bad(f"it holds programs ({program_name}) and completions ({completion_name}); keep them apart")
     if not programs and not completions:
         with open_file(path, source):  # fails on a directory, with an error that suggests a file
             return
@@ -44,7 +42,8 @@ def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[
             text = read_text(stream, program_source)
         answer = text_answer(program.parent.name, text, SampleForm.SOLUTION, program_source)
         language = languages.get(ids.find(answer))
-        if language not in (None, ENDINGS[program.name.removesuffix(".gz").partition(".")[2]]):
+        extension = program.name.removesuffix(".gz").partition(".")[2]
+        if language is not None and language != ENDINGS[extension]:
             raise answer.error(
                 f"its extension is not that of {language}, which the problem asks for; rename it or use other problems"
             )

@@ -79,8 +79,7 @@ class GivenSample:
         problem: the id of the problem, as spelt in the file.
         fields: the arguments of `Sample`, except for the problem's id and the index.
         record: the JSON object that a results file repeats.
-        source: the file, for error messages.
-        item: the position in the file, if there is one.
+        source, item: the file, and the position in it if there is one, for error messages.
         index: the sample's number, if the file gives one.
     """
 
@@ -108,20 +107,20 @@ def read_file(
         first = next(items, None)
         if first is None:
             return
-        items, file_key = itertools.chain([first], items), None
+        items, first_key = itertools.chain([first], items), None
         if _has_predictions_by_id(first):
             yield from _predictions_by_id(items, source)
             return
-        if first.unit == "item" and isinstance(first.data, list):
+        if first.unit == "item" and isinstance(first.data, list):  # a JSON list of lists: generations.json
             yield from _generations(items, source, problem_set)
             return
         for item in items:
             record = as_record(item, source)
             reject_nan(record, source)
             key = list_format_key(record, source)
-            file_key = key if item is first else file_key
-            if key != file_key:
-                message = f"{_format_name(key)} in a file that began with {_format_name(file_key)}; keep them apart"
+            first_key = key if item is first else first_key
+            if key != first_key:
+                message = f"{_format_name(key)} in a file that began with {_format_name(first_key)}; keep them apart"
                 raise source.bad(message, record)
             yield from [_plain_sample(record, source)] if key is None else _list_samples(key, record, source)
 
@@ -179,7 +178,7 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
         message = f"programs for {len(lists)} problems, and {problem_set.name} has {len(problems)}"
         raise source.bad(f"{message}; score it with the problems it answers, all of them and in their order")
     for item, problem in zip(lists, problems, strict=False):
-        if problem is None:
+        if problem is None:  # its record was skipped when the set was read
             continue
         if not isinstance(item.data, list):
             raise source.bad(f"{json_type(item.data)} in a list of lists of programs; keep one format a file", item)
@@ -211,7 +210,7 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
         return _prediction(record, source)
     if id_key is None:
         raise source.bad("no 'task_id'; add the id of the problem that it answers", record)
-    if not _PROBLEM_KEYS.isdisjoint(data) and _first_present_key(data, TEXT_KEYS[:2]) is None:
+    if not _PROBLEM_KEYS.isdisjoint(data) and _first_present_key(data, ("solution", "completion")) is None:
         raise source.bad("a problem, not an answer to one; name a file of samples", record)
     problem = _problem_id(id_key, record, source)
     key = _first_present_key(data, TEXT_KEYS)
@@ -315,7 +314,8 @@ class SampleIndices:
     def next(self, problem_id: str, answer: GivenSample) -> int:
         """The index of the next sample of a problem."""
         index = answer.index
-        if problem_id in (self._ids_with_index if index is None else self._counts):
+        ids_of_other_kind = self._ids_with_index if index is None else self._counts
+        if problem_id in ids_of_other_kind:
             raise answer.error(f"only some samples of {quote(problem_id)} have an 'index'; give it to all or to none")
         if index is None:
             self._counts[problem_id] += 1
