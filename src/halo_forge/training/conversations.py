@@ -151,7 +151,7 @@ class _Encoder:
         prompts = (self._render(self._messages[:position]) for position in answers)
         parts: list[str] = []
         for position, (prompt, next_prompt) in zip(answers, pairwise(chain(prompts, [""])), strict=True):
-            if not prompt.startswith("".join(parts)):
+            if not prompt.startswith("".join(parts)):  # the template has rewritten an earlier turn
                 yield parts
                 parts = []
             answer, end = self._answer_text(position, prompt)
@@ -183,7 +183,7 @@ class _Encoder:
         rendered = self._render([*before, message], is_answered=True)
         if rendered.startswith(prompt):
             return rendered.removeprefix(prompt)
-        tag = thinking.trailing_start_mark(prompt)
+        tag = thinking.trailing_start_mark(prompt)  # the prompt may end in a <think> that the finished turn lacks
         head = prompt.removesuffix(tag)
         return _continue_thinking(tag, rendered.removeprefix(head)) if rendered.startswith(head) else None
 
@@ -201,7 +201,8 @@ class _Encoder:
             return answer, ""
         ends_in_message = len(self._end_regex.findall(json.dumps(message, ensure_ascii=False)))
         ends = list(self._end_regex.finditer(answer))
-        if ends and (len(ends) > ends_in_message or ends[-1].end() == len(answer)):
+        has_template_end = len(ends) > ends_in_message  # the message's own text may quote end tokens too
+        if ends and (has_template_end or ends[-1].end() == len(answer)):
             return answer[: ends[-1].start()], ends[-1]["first"]
         return answer, self._tokenizer.token_text(end_token)
 
@@ -211,9 +212,8 @@ class _Encoder:
         Qwen3 gives only its last answer an empty thinking block, and GLM ends one with the next message's first token.
         """
         for text in (answer, _without_empty_thinking(answer)):
-            if next_prompt.startswith(prompt + text) and (
-                end := self._end_regex.match(next_prompt, len(prompt + text))
-            ):
+            head = prompt + text
+            if next_prompt.startswith(head) and (end := self._end_regex.match(next_prompt, len(head))):
                 return text + end["first"]
         return None
 
@@ -239,6 +239,7 @@ class _Encoder:
         return Example(tuple(self._tokenizer.encode_answer(parts[0])), tuple(answer), masked=tuple(masked))
 
     def _tokens_after(self, before: str, text: str) -> list[int]:
+        """The tokens that `text` gets after `before`. If a token would span both, `text` is encoded alone."""
         encode = self._tokenizer.encode_answer
         head, combined = encode(before), encode(before + text)
         return combined[len(head) :] if combined[: len(head)] == head else self._tokenizer.encode_continuation(text)

@@ -25,7 +25,8 @@ def mark_complete(directory: Path, parts: Iterable[str]) -> None:
     """Mark `parts` (files or directories in `directory`) as complete, after syncing them to the disk."""
     file_records: JSONObject = {}
     for part in (directory / name for name in parts):
-        for path in sorted(found for found in part.rglob("*") if found.is_file()) if part.is_dir() else [part]:
+        paths = sorted(found for found in part.rglob("*") if found.is_file()) if part.is_dir() else [part]
+        for path in paths:
             files.sync(path)
             file_records[str(path.relative_to(directory))] = {"bytes": path.stat().st_size, "sha256": file_sha256(path)}
     files.atomic_write(directory / NAME, [encode_document({"files": file_records})])
@@ -57,23 +58,16 @@ def verify(directory: Path) -> None:
 
 
 def lock_directory(directory: Path) -> None:
-    """Create a directory and lock it until this process ends.
+    """Create a directory and lock it until this process ends. Raises `StoreError` if another process holds the lock.
 
     Two trainings in one directory would delete each other's files.
-
-    Raises:
-        StoreError: another process holds the lock.
     """
     directory.mkdir(parents=True, exist_ok=True)
     files.lock(directory / "run.lock")
 
 
 def back_up(directory: Path) -> None:
-    """Rename a directory to ``….old-1`` or the next free number. Does nothing if it does not exist.
-
-    Raises:
-        StoreError: the working directory of this process is inside it.
-    """
+    """Rename a directory, if any, to ``….old-1`` or the next free number. Raises `StoreError` if the cwd is in it."""
     if not directory.exists():
         return
     directory = Path(os.path.abspath(directory))

@@ -53,7 +53,8 @@ def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
 def _is_learned(step: Step, sent: SentRequest) -> bool:
     """Whether a step is a complete reply of the main conversation, and the program did not prefill its start."""
     is_whole = step.format_error is None and not step.is_cut and bool(step.calls or step.text.strip())
-    return step.aside is None and is_whole and sent.messages[-1].role != "assistant"
+    is_of_main_conversation = step.aside is None
+    return is_of_main_conversation and is_whole and sent.messages[-1].role != "assistant"
 
 
 def _continues(sent: SentRequest, step: Step, prior: SentRequest) -> bool:
@@ -62,16 +63,18 @@ def _continues(sent: SentRequest, step: Step, prior: SentRequest) -> bool:
     if len(sent.messages) <= length or (sent.tools, sent.messages[:length]) != (prior.tools, prior.messages):
         return False
     reply, *rest = sent.messages[length:]
-    is_same_reply = reply.role == "assistant" and is_reply_of(step, reply) and bool(reply.echo or not step.reasoning)
+    keeps_thinking = bool(reply.echo or not step.reasoning)  # `echo` has the thinking that the agent sent back
+    is_same_reply = reply.role == "assistant" and is_reply_of(step, reply) and keeps_thinking
     return is_same_reply and all(message.role != "assistant" for message in rest)
 
 
 def _conversation_of(chain: list[tuple[Step, SentRequest]], name: str) -> Conversation:
     last, sent = chain[-1]
+    # Keyed by the position of each reply to learn, which directly follows its request.
     thoughts = {len(request.messages): step.reasoning or "" for step, request in chain}
     messages = enumerate((*sent.messages, reply_of(last)))
     converted = [_for_template(message, thoughts.get(i, thinking_in_echo(message.echo))) for i, message in messages]
-    return Conversation(converted, [tool.as_dict() for tool in sent.tools], list(thoughts), name)
+    return Conversation(converted, [tool.as_dict() for tool in sent.tools], answers=list(thoughts), name=name)
 
 
 def _for_template(message: Message, thought: str) -> JSONObject:

@@ -18,6 +18,7 @@ from halo_forge.answers.extract.completions import reclassify_completion, trim_c
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
+from halo_forge.models.messages import Prompt
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.token_healing import removed_whitespace
 from halo_forge.solvers.prompts import prompt_for
@@ -68,20 +69,21 @@ def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cyc
     prompt = prompt_for(problem, tokenizer.settings)
     ids, text = sample.token_ids, _judged_text(tokenizer, problem, sample)
     if not ids or ids[-1] not in tokenizer.eos_token_ids or text != sample.text:
-        ids = with_end(
-            tokenizer, tokenizer.encode_continuation(removed_whitespace(prompt, tokenizer.sent(prompt)) + text)
-        )
+        ids = _encode_answer(tokenizer, prompt, text)
     return Example(tuple(tokenizer.encode(prompt)), ids, sample.problem_id, cycle, sample.index)
+
+
+def _encode_answer(tokenizer: PromptTokenizer, prompt: Prompt, text: str) -> tuple[int, ...]:
+    whitespace = removed_whitespace(prompt, tokenizer.sent(prompt))  # token healing moves it into the answer
+    return with_end(tokenizer, tokenizer.encode_continuation(whitespace + text))
 
 
 def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -> str:
     """A sample's text without what a base model wrote after its function, which was not judged."""
-    if (
-        tokenizer.settings.uses_prompt_revision_1
-        or reclassify_completion(problem, sample).form is not SampleForm.COMPLETION
-    ):
+    if tokenizer.settings.uses_prompt_revision_1:
         return sample.text
-    return trim_completion(problem, sample.text)
+    is_completion = reclassify_completion(problem, sample).form is SampleForm.COMPLETION
+    return trim_completion(problem, sample.text) if is_completion else sample.text
 
 
 def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
@@ -91,9 +93,7 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
-    answer = with_end(
-        tokenizer, tokenizer.encode_continuation(removed_whitespace(request, tokenizer.sent(request)) + text)
-    )
+    answer = _encode_answer(tokenizer, request, text)
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
 
 

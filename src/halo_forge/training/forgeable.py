@@ -12,10 +12,8 @@ from halo_forge.types.events import Listener, Note
 def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str, used: str) -> tuple[Problem, ...]:
     """Remove the problems from a repository whose tests run in the answer's process, and can be fooled.
 
-    Other problems whose tests share the answer's process stay, with a warning.
-
-    Args:
-        use, used: the verb for messages, such as ``train on`` and ``trained on``.
+    Other problems whose tests share the answer's process stay, with a warning. `use` and `used` are the verb for the
+    messages, such as ``train on`` and ``trained on``.
     """
     kept = tuple(problem for problem in problems if not _is_needlessly_in_process(problem))
     why = "their tests run in the answer's process, where a model can learn to forge a pass"

@@ -96,7 +96,8 @@ class TrainSettings:
 
     def remedy(self, examples: int, processes: int = 1) -> str | None:
         """A command-line option that gets enough steps out of this many examples; ``None`` if none is needed."""
-        if not self.steps or self.total_steps(examples) >= MIN_STEPS:
+        user_chose_epochs = not self.steps
+        if user_chose_epochs or self.total_steps(examples) >= MIN_STEPS:
             return None
         batch = examples // 2 // processes * processes  # two steps in a pass, and an equal share for each GPU
         return f"--batch-size {batch}" if batch else f"--epochs {MIN_STEPS}"
@@ -118,7 +119,8 @@ class TrainSettings:
         """Optimiser steps for this many examples, without checking that there are enough."""
         steps_per_pass = self.pass_steps(examples)
         steps_for_epochs = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
-        return max(steps_for_epochs, min(self.steps, _MAX_EPOCHS * steps_per_pass))
+        min_steps = min(self.steps, _MAX_EPOCHS * steps_per_pass)
+        return max(steps_for_epochs, min_steps)
 
 
 def default_learning_rate(hidden: int) -> float:
@@ -204,7 +206,7 @@ def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float,
     single steps says more about length than about learning.
     """
     window = pass_steps if len(losses) >= 2 * pass_steps else max(1, len(losses) // 2)
-    end = len(losses) // window * window
+    end = len(losses) // window * window  # the end of the last whole window
     return mean(losses[:window]), mean(losses[end - window : end])
 
 
@@ -220,11 +222,7 @@ def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
 
 
 def check_step(norms: Sequence[float], loss: float) -> None:
-    """Check the latest of all gradient norms so far, and the loss of the same step.
-
-    Raises:
-        TrainingError: the norm is not finite, is large and far above the median, or is 0 at a high loss.
-    """
+    """Raise `Diverged` if the last gradient norm is not finite, is 0 at a high `loss`, or is far above the median."""
     norm = norms[-1]
     if not math.isfinite(norm):
         raise Diverged(f"the gradient norm of step {len(norms)} is {norm}")
@@ -244,7 +242,7 @@ def check_figures(figures: TrainFigures) -> None:
     check_losses(figures.steps, figures.pass_steps)
     if figures.sum_lr <= 0:
         raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
-    if not figures.weight_change > 0:
+    if not figures.weight_change > 0:  # negated, here and below, so that NaN fails too
         raise TrainingError("the training left every weight as it was; raise --learning-rate")
     if figures.logit_gap is not None and not figures.logit_gap < MAX_MERGE_GAP:
         raise TrainingError(

@@ -25,7 +25,7 @@ from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import find_model
 from halo_forge.results.hardware.sampler import find_devices, measure
-from halo_forge.results.hardware.session import encode_session
+from halo_forge.results.hardware.session import Session, encode_session
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.identity import FORMAT
@@ -58,9 +58,11 @@ def measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[Non
     path.unlink(missing_ok=True)
     if not enabled:
         return nullcontext()
-    return measure(
-        find_devices, 0, lambda session: files.atomic_write(path, [encode_document(encode_session(session))])
-    )
+
+    def save(session: Session) -> None:
+        files.atomic_write(path, [encode_document(encode_session(session))])
+
+    return measure(find_devices, number=0, keep=save)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +96,7 @@ class Trainer:
 
         Args:
             trial: make a single step, only to see whether everything works.
-            after: the model of the previous stage of training, if that is not `base`.
+            previous_model: the model of the previous stage of training, if that is not `base`.
 
         Raises:
             TrainingError: the training was refused or failed.
@@ -112,7 +114,7 @@ class Trainer:
             for name in (ADAPTER, FINAL_MODEL):
                 record_style(work / name, self.load_tokenizer().style, lineage)
         for weights in work.glob("*/*.safetensors"):  # safetensors ignores the umask, and sets mode 0600
-            shutil.copymode(paths.log, weights)
+            shutil.copymode(paths.log, weights)  # the log has the mode of an ordinary new file
         for name in (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)

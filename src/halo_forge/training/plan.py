@@ -138,7 +138,7 @@ class CyclePaths:
 
 @dataclass(frozen=True, slots=True)
 class RunPaths:
-    """The paths of a run's files."""
+    """The paths of a run's files. `claim` starts or resumes the run, and `check` is its dry run."""
 
     root: Path
 
@@ -162,11 +162,7 @@ class RunPaths:
     def claim(self, plan: Plan, *, fresh: bool = False) -> int:
         """Start the run in this directory, or resume it. The directory stays locked until this process ends.
 
-        Args:
-            fresh: rename an existing run (``DIR.old-1``, …) and start again.
-
-        Returns:
-            how often the run was started or resumed before.
+        With `fresh`, an existing run is renamed first (``DIR.old-1``, …). Returns the number of earlier sessions.
 
         Raises:
             StoreError: the directory holds a different run or other files, another process uses it, or it is not
@@ -182,7 +178,7 @@ class RunPaths:
         identity = plan.identity()
         sessions = self._end_killed_session()
         if self.plan.exists():
-            self._refuse_other_settings(identity)
+            self._update_stored_plan(identity)
         else:
             for part, ids in (("train", plan.train), ("dev", plan.dev), ("test", plan.test)):
                 files.atomic_write(self.ids(part), (f"{name}\n".encode() for name in ids))
@@ -195,11 +191,11 @@ class RunPaths:
         with files.store_errors(self.root):
             if not self.plan.exists():
                 self._refuse_other_files()
-            elif not fresh and "common" not in (stored := self._stored_plan()):  # only the old format has "common"
+            elif not fresh and not has_old_format(stored := self._stored_plan()):
                 requested = plan.identity() | ({} if knows_base else {"base": stored["base"]})
                 if self._has_outdated_hashes(stored, requested):
                     stored["hashes"] = requested["hashes"]
-                self._has_changed(stored, requested)
+                self._check_changes(stored, requested)
 
     def has_run_without_agent(self) -> bool:
         """Whether the directory has a run whose samples are single answers."""
@@ -233,14 +229,15 @@ class RunPaths:
             raise StoreError(f"{self.plan} is damaged; choose another --output") from None
         return stored
 
-    def _refuse_other_settings(self, requested: JSONObject) -> None:
+    def _update_stored_plan(self, requested: JSONObject) -> None:
+        """Store the `requested` settings, or raise `StoreError` if the run cannot be resumed with them."""
         stored = self._stored_plan()
-        if "common" in stored:
+        if has_old_format(stored):
             stored = self._with_corrected_problems(_in_current_format(stored), requested)
         elif self._has_outdated_hashes(stored, requested):
             stored = self._with_corrected_problems(stored, requested)
             files.atomic_write(self.plan, [encode_document(stored)])  # rejudging hides the old format, so save it now
-        if self._has_changed(stored, requested):
+        if self._check_changes(stored, requested):
             self._forget_untrained_selections(stored["cycles"])
             files.atomic_write(self.plan, [encode_document(requested)])
 
@@ -251,8 +248,8 @@ class RunPaths:
         first_phases = (read_identity(RunFiles.of(path)) for path in (self.baseline, self.cycle(1).samples))
         return any(identity is not None and identity.get("format") != FORMAT for identity in first_phases)
 
-    def _has_changed(self, stored: JSONObject, requested: JSONObject) -> bool:
-        """Whether settings have changed. Raises `StoreError` if the run cannot continue with them."""
+    def _check_changes(self, stored: JSONObject, requested: JSONObject) -> bool:
+        """Raise `StoreError` if the run cannot continue with the changed settings. Returns whether any changed."""
         changes = differences(_relevant_settings(stored), _relevant_settings(requested))
         if changes and not self._may_change_settings(stored, requested):
             raise StoreError(
@@ -275,9 +272,7 @@ class RunPaths:
         if not first_samples.exists() or not first_samples.stat().st_size:
             changeable = (*changeable, "teacher")
         completed_cycles = sum(is_complete(self.cycle(number).root) for number in range(1, stored["cycles"] + 1))
-        return requested["cycles"] >= completed_cycles and not differences(
-            _without(_relevant_settings(stored), changeable), _without(_relevant_settings(requested), changeable)
-        )
+        return requested["cycles"] >= completed_cycles and not _differ_apart_from(changeable, stored, requested)
 
     def _forget_untrained_selections(self, cycles: int) -> None:
         for paths in (*map(self.cycle, range(1, cycles + 1)), self.sham):
@@ -292,8 +287,7 @@ class RunPaths:
         same_split = all(len(stored[part]) == len(requested[part]) for part in _SPLITS)
         if stored["hashes"] == requested["hashes"] or not same_split or stored["concepts"] != requested["concepts"]:
             return stored
-        ignored = (*_CHANGEABLE_FIELDS, *_SPLITS, "hashes")
-        if differences(_without(_relevant_settings(stored), ignored), _without(_relevant_settings(requested), ignored)):
+        if _differ_apart_from((*_CHANGEABLE_FIELDS, *_SPLITS, "hashes"), stored, requested):
             return stored
         if not self.corrected.exists():
             self._forget_untrained_selections(stored["cycles"])
@@ -328,8 +322,12 @@ class RunPaths:
         files.atomic_write(self.sessions, map(encode_line, sessions))
 
 
+def has_old_format(stored: JSONObject) -> bool:
+    """Whether an earlier version wrote this plan, with the settings of its phases as command-line arguments."""
+    return "common" in stored
+
+
 def _in_current_format(stored: JSONObject) -> JSONObject:
-    """Convert an earlier version's plan, which stored the settings of its phases as command-line arguments."""
     settings: JSONObject = {"engine_option": []}
     arguments = iter(stored["common"])
     for argument in arguments:
@@ -344,6 +342,10 @@ def _in_current_format(stored: JSONObject) -> JSONObject:
 
 def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
     return {name: value for name, value in identity.items() if name not in names}
+
+
+def _differ_apart_from(ignored: tuple[str, ...], a: JSONObject, b: JSONObject) -> bool:
+    return bool(differences(_without(_relevant_settings(a), ignored), _without(_relevant_settings(b), ignored)))
 
 
 def _relevant_settings(identity: JSONObject) -> JSONObject:

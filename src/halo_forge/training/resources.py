@@ -26,18 +26,15 @@ def loss_bytes(tokens: int, vocabulary: int) -> int:
 
 
 def training_memory(base: Path, tokens: int) -> tuple[float, float]:
-    """Roughly the bytes that a training needs in bfloat16 and in float32, with gradient checkpointing.
-
-    Args:
-        tokens: the total number of tokens in one forward pass.
-    """
+    """Roughly the bytes for training on `tokens` at once, in bfloat16 and in float32, with gradient checkpointing."""
     from halo_forge.models.transformers.load import float32_bytes, read_config
 
     weights = resolve(base, fetch)
     config = read_config(weights)
-    parameters, text = float32_bytes(weights, config) / 4, config.get_text_config()
-    floats = _WEIGHT_FACTOR * parameters + tokens * text.hidden_size * (text.num_hidden_layers + _LAYER_VECTORS)
-    overhead = _LIBRARY_BYTES + loss_bytes(tokens, text.vocab_size)
+    parameters, text_config = float32_bytes(weights, config) / 4, config.get_text_config()
+    activations = tokens * text_config.hidden_size * (text_config.num_hidden_layers + _LAYER_VECTORS)
+    floats = _WEIGHT_FACTOR * parameters + activations
+    overhead = _LIBRARY_BYTES + loss_bytes(tokens, text_config.vocab_size)
     return 2 * floats + overhead, 4 * floats + overhead
 
 

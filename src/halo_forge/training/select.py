@@ -40,8 +40,7 @@ def reward(verdict: Verdict) -> float:
     Warnings are only known if the compiler reports them (``--compile-flags`` without ``-w``). Otherwise a program that
     compiles counts as clean. The number of passed tests does not matter.
 
-    Raises:
-        JudgeError: the sample was not judged, so there is nothing to reward or to punish.
+    Raises `JudgeError` if the sample was not judged, so that there is nothing to reward or to punish.
     """
     match verdict.outcome:
         case Outcome.JUDGE_ERROR:
@@ -85,8 +84,7 @@ def _normalised(code: str, language: Language) -> str:
 def _syntax_tree(code: str) -> str:
     """Python code as the dump of its syntax tree without docstrings; as text if it does not parse."""
     try:
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # about invalid escape sequences
+        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
             tree = ast.parse(code)
         for node in ast.walk(tree):
             if isinstance(node, _WITH_DOCSTRING) and ast.get_docstring(node, clean=False) is not None:
@@ -261,6 +259,7 @@ def _is_failed_repair(candidate: TrainingCandidate) -> bool:
 
 
 def _required_rewards(candidates: Sequence[TrainingCandidate], keep: Keep) -> dict[str, float]:
+    """For each problem, the reward that a sample needs: a pass, or with `Keep.BEST` its best, at least `_COMPILED`."""
     min_reward: dict[str, float] = {}
     for candidate in candidates:
         problem_id = candidate.sample.problem_id
@@ -281,5 +280,5 @@ def _solved_problems(candidates: Sequence[TrainingCandidate], share: float) -> s
 
 def random_key(candidate: TrainingCandidate, seed: int) -> bytes:
     """A random sort key that depends only on the sample and the seed, not on the order in a file."""
-    sample, tries = candidate.sample, "+" * len(candidate.history)
+    sample, tries = candidate.sample, "+" * len(candidate.history)  # gives each try of a sample its own key
     return hashlib.sha256(f"{seed}\0{sample.problem_id}\0{candidate.cycle}\0{sample.index}{tries}".encode()).digest()

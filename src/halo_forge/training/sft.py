@@ -118,7 +118,7 @@ def _train(
     trainer = Trainer(
         spec.train_gpus, cancel, TrainingProgress(listener), measuring, lambda: tokenizer, gguf_file(source)
     )
-    disk = DiskNeeds(1, model_bytes(base))
+    disk = DiskNeeds(trainings=1, model=model_bytes(base))
     disk.check(paths.root)
     listener(Note("trying a step of training"))
     try_training(trainer, base, settings, exporter, paths.root, disk)
@@ -128,7 +128,7 @@ def _train(
     if spec.fresh:
         shutil.rmtree(paths.work, ignore_errors=True)
     write_examples(paths.examples, examples)
-    answers = sum(1 + len(example.masked) for example in examples)
+    answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
     sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
     tokens = sum(example.learned_tokens for example in examples)
     listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))

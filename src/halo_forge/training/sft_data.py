@@ -149,10 +149,7 @@ class ConversationRecord(BaseModel):
 
 
 def read_data(name: str, tokenizer: PromptTokenizer, max_length: int, cancel: threading.Event) -> Encoded:
-    """Every answer of a file, or of the ``train`` split of a hub data set.
-
-    Args:
-        max_length: maximum number of tokens of an example.
+    """Every answer of a file, or of a hub data set's ``train`` split, in examples of at most `max_length` tokens.
 
     Raises:
         SampleFileError: the file or data set does not exist, or something in it is invalid or cannot be learned.

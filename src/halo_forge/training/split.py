@@ -21,7 +21,7 @@ from pathlib import Path
 
 from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems import load_problems
-from halo_forge.training.plan import PLAN, Plan
+from halo_forge.training.plan import PLAN, Plan, has_old_format
 from halo_forge.types import Problem
 
 DEV_SHARE, TEST_SHARE = 0.1, 0.3
@@ -64,12 +64,7 @@ def concept(problem: Problem) -> str:
 def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, test: float = TEST_SHARE) -> Split:
     """Split problems by whole concepts, and commits by date, until each part has its share of them (rounded).
 
-    Args:
-        seed: the seed for shuffling the concepts.
-        dev, test: shares of the problems; may be 0.
-
-    Raises:
-        ProblemFileError: too few concepts to give each required part a problem.
+    `dev` and `test` are the shares, and may be 0. Raises `ProblemFileError` if a required part would get no problem.
     """
     part_of = _split_by_concept([p for p in problems if not is_commit(p)], seed, dev, test)
     part_of |= _split_by_date(filter(is_commit, problems), dev, test)
@@ -160,7 +155,7 @@ def _training_ids(file: Path) -> dict[str, frozenset[str]]:
     try:
         data = json.loads(file.read_bytes())
         prompts, ids = data["train_prompts"] or data["prompts"], frozenset(data["train"])
-        if "common" in data:  # an earlier version, which may have named the problems after their lines
+        if has_old_format(data):  # that version may have named the problems after their lines
             with contextlib.suppress(UserError):
                 ids |= {new_id for old_id, new_id in load_problems(prompts).earlier_ids.items() if old_id in ids}
         return {prompts: ids}

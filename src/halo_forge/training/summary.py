@@ -116,14 +116,13 @@ def sampling_figures(result: Path) -> JSONObject:
     }
     if data.get("agent") is not None:
         figures["format_rate"] = estimate_as_json(mean_rate(list(format_counts(result).values())))
-    return figures | _figures_of_tries(result, Result.model_validate(data)) if "later_tries" in data else figures
+    if "later_tries" in data:
+        figures |= _figures_of_tries(result, Result.model_validate(data))
+    return figures
 
 
 def _figures_of_tries(path: Path, result: Result) -> JSONObject:
-    """The pass rate after all tries, and token and time totals that include them.
-
-    Their hardware use is not measured.
-    """
+    """The pass rate after all tries, and token and time totals that include them. Their hardware is not measured."""
     tries = result.max_tries
     rounds = groupby(all_tries(path, tries), itemgetter(0))
     seconds = [phase_spans(judged.times for _, judged in same_try).generation_s for _, same_try in rounds]
@@ -238,12 +237,13 @@ def _test_metrics(paths: RunPaths) -> JSONObject:
     pairs = [("final", "baseline")] + ([("final", "sham"), ("sham", "baseline")] if "sham" in results else [])
     unlike_conditions = {f"{a} - {b}": _condition_differences(results[a], results[b]) for a, b in pairs}
     differences = {f"{a} - {b}": _differences(results[a], results[b]) for a, b in pairs}
-    for pair in filter(unlike_conditions.get, differences):
+    unlike_conditions = {pair: why for pair, why in unlike_conditions.items() if why}
+    for pair in unlike_conditions:  # tested under different conditions, so neither model can be called better
         differences[pair] = {measure: {**row, "verdict": UNLIKE} for measure, row in differences[pair].items()}
     return {
         **{name: sampling_figures(path) for name, path in results.items()},
         "differences": differences,
-        "apart": {pair: why for pair, why in unlike_conditions.items() if why},
+        "apart": unlike_conditions,
     }
 
 

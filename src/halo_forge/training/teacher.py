@@ -36,7 +36,7 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
         if not equals:
             raise UserError(f"--teacher-option {text}: write KEY=VALUE, such as think-budget=4096")
         name = _field_name(key)
-        options[name] = [*options.get(name, ()), value] if name in _REPEATABLE else value or None
+        options[name] = [*options.get(name, ()), value] if name in _REPEATABLE else (value or None)
     return options
 
 
@@ -71,7 +71,10 @@ class Teacher:
         try:
             source = find_model(self.model, settings.engine)
             sampling = settings.sampling_settings()
-            check_request(EngineRequest(source, sampling, 0, None, settings.concurrency, settings.engine_option))
+            request = EngineRequest(
+                source, sampling, longest_prompt=0, concurrency=settings.concurrency, options=settings.engine_option
+            )
+            check_request(request)
         except ModelError as error:
             raise ModelError(f"--teacher: {error}") from None
 

@@ -35,8 +35,7 @@ def try_training(
 ) -> None:
     """Run a trial training in `root`, then check the free disk space against the sizes of the files it wrote.
 
-    Raises:
-        UserError: the training or its export would fail. Nothing is left behind.
+    Raises `UserError` if the training or its export would fail. Nothing is left behind.
     """
     assert trainer.load_tokenizer is not None
     example = Example(_PROMPT, with_end(trainer.load_tokenizer(), _ANSWER))
@@ -47,7 +46,7 @@ def try_training(
             replace(trainer, measuring=lambda _: nullcontext()).train(base, paths, settings, trial=True)
         except TrainingError as error:
             last_log_line = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
-            raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None
+            raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted
         disk = replace(disk, model=weight_bytes(paths.final_model), adapter=weight_bytes(paths.adapter))
         if exporter is not None:
             try:

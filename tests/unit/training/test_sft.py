@@ -13,10 +13,10 @@ from halo_forge.models.directories import model_directory
 from halo_forge.training import done_marker
 from halo_forge.training.sft import (
     SftPaths,
-    _refuse_to_overwrite_data,
     _check_output_directory,
     _lock_folder,
     _refuse_other_settings,
+    _refuse_to_overwrite_data,
 )
 from halo_forge.training.spec import SftSpec, weight_type
 

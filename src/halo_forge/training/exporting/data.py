@@ -29,12 +29,7 @@ _FORGEABLE_REASON = "of a problem whose pass can be forged"
 
 
 def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -> DataExport:
-    """Write the file of `spec`. The write is atomic.
-
-    Raises:
-        UserError: a mistake in the spec or its files.
-        Cancelled: `cancel` was set.
-    """
+    """Write the file of `spec` atomically. Raises `UserError` for bad input, and `Cancelled` if `cancel` is set."""
     output = Path(spec.output)
     check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, spec.only])
     kept, dropped, problems = Counter[str](), Counter[str](), set[str]()
@@ -56,7 +51,8 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
         else:
             all_rows = _rows_of_results(spec, folder, dropped, listener, cancel)
         count = write_rows(counted(all_rows), folder, output, listener)
-    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(+dropped))
+    nonzero_dropped = {reason: number for reason, number in dropped.items() if number > 0}
+    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), nonzero_dropped)
 
 
 def _rows_of_results(
@@ -82,7 +78,7 @@ def _rows_of_results(
             why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
             listener(Note(f"warning: {what} without the requests, so {why}"))
         has_passed_later = any(later.passed for source in sources for later in source.result.later_tries.values())
-        has_context = index.has_context or has_passed_later
+        has_context = index.has_context or has_passed_later  # whether any row has replies that must not be learned
         for problem in problems:
             if problem.hash not in allowed_hashes:
                 dropped[_FORGEABLE_REASON] += index.count(problem)
@@ -100,7 +96,7 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     name, only = str(spec.sources[0]), read_ids(spec.only)
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     reject_infilling_problems(problem_set.problems, "data export")
-    _guard_test_problems(problem_set, None, spec, listener)
+    _guard_test_problems(problem_set, result=None, spec=spec, listener=listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
     if refused_count := len(problem_set.problems) - len(problems):
@@ -117,7 +113,7 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
 def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: Listener) -> Sequence[Problem]:
     if spec.allow_in_process or not problems:
         return problems
-    return without_forgeable(problems, listener, "export", "exported")
+    return without_forgeable(problems, listener, use="export", used="exported")
 
 
 def _guard_test_problems(problem_set: ProblemSet, result: Path | None, spec: ExportSpec, listener: Listener) -> None:

@@ -59,7 +59,7 @@ class ExportCheck:
         if "margin" not in options:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
         settings = DecideSettings(**options, require="no-worse")
-        Question.of(settings.require, settings.margin)
+        Question.of(settings.require, settings.margin)  # this call and the next only validate
         choose_problems(RunSpec(**settings.run_settings(), prompts=prompts, model="-"))
         return cls(prompts, settings)
 
@@ -97,22 +97,23 @@ def export_model(
     tools = LlamaCppTools(None if spec.llama_cpp is None else Path(spec.llama_cpp), cancel)
     name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
     folder = Path("models", name) if spec.output is None else Path(spec.output)
-    gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)
+    gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)  # --gguf names an existing file
     needs_conversion = spec.gguf is None and (spec.fresh or not gguf.exists())
     if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)), hub.fetch)
-        model = _read_tokenizer(weights, SamplingSettings() if check is None else check.settings.sampling_settings())
+        sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
+        tokenizer = _read_tokenizer(weights, sampling)
         identity = _identity(spec, weights, quantization)
     _claim_folder(folder, identity, [weights.base, *weights.adapters, spec.gguf, spec.imatrix], fresh=spec.fresh)
     if needs_conversion:
         write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))
     with waiting(listener, "comparing the chat template and the end tokens"):
-        comparison = compare_prompts(gguf, model)
+        comparison = compare_prompts(gguf, tokenizer)
     if comparison.differences:
         return ModelExport(name, gguf, comparison)
-    _write_modelfile(folder / _MODELFILE, gguf, model, comparison, listener)
+    _write_modelfile(folder / _MODELFILE, gguf, tokenizer, comparison, listener)
     decision = None
     if check is not None:
         listener(Note("the prompts are the same; the check starts"))
@@ -190,9 +191,8 @@ def _write_modelfile(
     if template is None:
         what = "the chat template cannot be written as a Go template, so the Modelfile has no TEMPLATE"
         listener(Note(f"warning: {what}; Ollama may prompt the model differently unless you add one"))
-    content = modelfile(
-        os.path.join(".", os.path.relpath(gguf.resolve(), path.parent.resolve())), tokenizer, template
-    ).encode()
+    relative_gguf = os.path.join(".", os.path.relpath(gguf.resolve(), path.parent.resolve()))
+    content = modelfile(relative_gguf, tokenizer, template).encode()
     if not path.exists():
         write_file(path, content)
     elif path.read_bytes() != content:

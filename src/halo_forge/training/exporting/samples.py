@@ -88,11 +88,7 @@ class SampleIndex:
             raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
 
     def add(self, source: ResultSource, cancel: threading.Event) -> None:
-        """Add all tries of the samples that a result counts.
-
-        Raises:
-            ResultFileError: the samples beside the result are not the ones that it counts.
-        """
+        """Add all tries of the samples that a result counts. Raises `ResultFileError` if its files hold others."""
         system_prompt = source.result.setting("sampling", "system_prompt")
         revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
         self._prompting.append(SamplingSettings(system_prompt=system_prompt, prompt_revision=revision))
@@ -120,6 +116,7 @@ class SampleIndex:
             if sample.episode is not None and judged.verdict.passed:
                 self.without_requests += sample.episode.lacks_requests
                 self.has_context = self.has_context or _has_context(sample.episode)
+            # The result's number stands in for the cycle, so that samples of different results get different ranks.
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._seed)
             data = pickle.dumps(candidate)

@@ -52,11 +52,7 @@ class ResultSource:
 
 
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
-    """The results of `spec`, each with its problems.
-
-    Raises:
-        UserError: a result has no samples, or its problems cannot be found.
-    """
+    """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
     for source in map(str, spec.sources):
         if not os.path.exists(source) and source.partition(":")[0] in (*names(), *BENCHMARKS, *DATA_SETS):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")

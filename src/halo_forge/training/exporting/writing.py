@@ -69,7 +69,8 @@ def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Lis
         with jsonl_path.open("wb") as top, tempfile.TemporaryFile(dir=folder) as rest:
             for line in lines:
                 shapes = _shapes(json.loads(line))
-                (rest if shapes <= seen_shapes else top).write(line)
+                has_new_shape = bool(shapes - seen_shapes)
+                (top if has_new_shape else rest).write(line)
                 seen_shapes |= shapes
                 count += 1
             rest.seek(0)

@@ -117,10 +117,10 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     paths = RunPaths(_output(spec, source.name))
     validate_report_path(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_defaults(spec, problems.parts, paths, listener)
-    plan, keep = _plan(spec, Path(), problems), KeepMerged(spec.keep_merged)
-    return dry_run_preview(
-        plan, source, paths, problems.parts, keep, Exporter.of(spec, source, cancel), fresh=spec.fresh
-    )
+    plan = _plan(spec, Path(), problems)  # the preview finds the base model's directory itself
+    exporter = Exporter.of(spec, source, cancel)
+    keep = KeepMerged(spec.keep_merged)
+    return dry_run_preview(plan, source, paths, problems.parts, keep, exporter, fresh=spec.fresh)
 
 
 def _checked_problems(
@@ -176,7 +176,7 @@ def _run_cycles(
         check_tool_calling(plan.base, tokenizer())
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, gguf_file(source))
+    trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, unpacked_from=gguf_file(source))
     notes = _preflight(spec, plan, trainer, exporter, paths, parts, listener)
     resume_count = paths.claim(plan, fresh=spec.fresh)
     remove_killed_trials(paths.root)
@@ -190,9 +190,8 @@ def _run_cycles(
     )
     if sampling.offers_tools:
         runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
-    cycles = Cycles(
-        plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer, KeepMerged(spec.keep_merged)
-    )
+    train_by_id = {problem.id: problem for problem in parts.train}
+    cycles = Cycles(plan, paths, runner, train_by_id, tokenizer, KeepMerged(spec.keep_merged))
     try:
         return run(cycles, resume_count)
     except PhaseFailed as failed:
@@ -255,7 +254,7 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
         listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
     if spec.allow_in_process:
         return problems
-    train = without_forgeable(parts.train, listener, "train on", "trained on")
+    train = without_forgeable(parts.train, listener, use="train on", used="trained on")
     return replace(problems, parts=replace(parts, train=train))
 
 

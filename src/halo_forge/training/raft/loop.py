@@ -55,6 +55,8 @@ from halo_forge.training.teacher import Teacher
 from halo_forge.types import JSONObject, Problem
 from halo_forge.version import __version__
 
+_SHAM_CYCLE = 0  # the cycle number in the sham's record
+
 
 @dataclass(frozen=True, slots=True)
 class Cycles:
@@ -131,12 +133,11 @@ class Cycles:
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not cycle_paths.selection.exists():
             count = record["selection"]["kept"]
-            self._write_selection(
-                cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit_check())
-            )
+            selection = select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit_check())
+            self._write_selection(cycle_paths, selection)
         settings = record["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
-        self._train(cycle_paths, 0, self.plan.base, TrainSettings.from_json(settings))
+        self._train(cycle_paths, _SHAM_CYCLE, self.plan.base, TrainSettings.from_json(settings))
 
     def parent(self, number: int) -> Path:
         """The model that generates the samples of a cycle, unless a teacher does."""
@@ -213,7 +214,8 @@ class Cycles:
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         self.runner.progress.kept(json.loads(cycle_paths.selection.read_bytes()))
         started = time.time()
-        self.runner.trainer.train(base, cycle_paths, settings, previous_model=self.parent(number) if number else None)
+        previous_model = None if number == _SHAM_CYCLE else self.parent(number)
+        self.runner.trainer.train(base, cycle_paths, settings, previous_model=previous_model)
         sampling_stats = sampling_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
         training_hardware = measured_training(cycle_paths.energy)
         hardware = [training_hardware] if sampling_stats is None else [sampling_stats["hardware"], training_hardware]
@@ -260,9 +262,10 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
         if plan.dev:
             progress.phase(f"cycle {number} of {plan.cycles}: the dev problems")
             _evaluate(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
-        cycles.keep_merged({choose(cycles, number), number}, number)  # the next cycle samples the newest
+        best_so_far = choose(cycles, up_to=number)
+        cycles.keep_merged({best_so_far, number}, up_to=number)  # the next cycle samples the newest
     chosen = choose(cycles)
-    cycles.keep_merged({chosen}, plan.cycles)
+    cycles.keep_merged({chosen}, up_to=plan.cycles)
     if plan.test:
         progress.phase(f"final: the test problems, with the model of cycle {chosen}")
         _evaluate(cycles, paths.cycle(chosen).final_model, "test", paths.final)
@@ -294,8 +297,7 @@ def choose(cycles: Cycles, up_to: int | None = None) -> int:
 def _evaluate(cycles: Cycles, model: Path, part: str, output: Path) -> None:
     plan = cycles.plan
     prompts = plan.prompts if part == "test" else plan.trained_on
-    cycles.runner.sample(
-        model, prompts, cycles.paths.ids(part), plan.tested, plan.seed_of(0), output, one_try=part == "dev"
-    )
+    ids, seed = cycles.paths.ids(part), plan.seed_of(0)  # every evaluation has the same seed
+    cycles.runner.sample(model, prompts, ids, plan.tested, seed, output, one_try=part == "dev")
     if part == "test":
         record_groups(output, dict(zip(plan.test, plan.concepts, strict=True)))

@@ -20,11 +20,7 @@ def files_of_run(paths: RunPaths) -> list[Path]:
 
 
 def write_raft_page(page: Path, summary: JSONObject, file: Path) -> None:
-    """Write the HTML report.
-
-    Args:
-        file: the file with the summary, for error messages.
-    """
+    """Write the HTML report to `page`. `file` is the summary's file, for error messages."""
     from halo_forge.report.html import raft_to_html
 
     try:

@@ -84,7 +84,8 @@ def _precision(plan: Plan) -> tuple[Precision, ...]:
     if not plan.test:
         return ()
     problems, concepts = len(plan.test), len(set(plan.concepts))
-    samples = (1 if plan.tested.temperature == 0 else plan.tested.samples) * (problems // concepts)
+    distinct_per_problem = 1 if plan.tested.temperature == 0 else plan.tested.samples
+    samples = distinct_per_problem * (problems // concepts)
     return (Precision(plan.prompts, problems, half_width(problems), smallest_difference(concepts, samples)),)
 
 
@@ -102,9 +103,8 @@ def _plan_engine(
         source,
         sampling,
         longest_prompt(problems, sampling),
-        None,
-        settings.concurrency,
-        settings.engine_option,
+        concurrency=settings.concurrency,
+        options=settings.engine_option,
         dry_run=True,
     )
     with contextlib.closing(open_engine(request)) as engine:
@@ -121,7 +121,7 @@ def _plan_student(
     if (download := missing_download(source)) is not None:
         return None, EnginePlan(settings.engine), [download]
     path = local_path(source)
-    if path is not None and path.is_file():
+    if path is not None and path.is_file():  # a GGUF file, which is unpacked only when the run starts
         return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
     base = path or fetch(str(source.hub_id))
     sampling = student_sampling(plan)

@@ -35,7 +35,8 @@ def weight_change_norms(model: Any) -> tuple[float, float]:
             is_parameter = isinstance(module, peft.tuners.lora.ParamWrapper)
             delta_squared += _squared_norm(module.get_delta_weight("default"))
             weight_squared += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
-    return math.sqrt(delta_squared), math.sqrt(delta_squared / weight_squared) if weight_squared else 0.0
+    relative = math.sqrt(delta_squared / weight_squared) if weight_squared else 0.0
+    return math.sqrt(delta_squared), relative
 
 
 def _squared_norm(tensor: Any) -> float:
@@ -71,7 +72,7 @@ def _same_parameter(layer: Any) -> Iterator[None]:
 
 def _check_equal(merged: Any, adapted: Any) -> None:
     error = float((merged - adapted).norm() / adapted.norm().clamp(min=1e-12))
-    if not error < _LAYER_ERROR:
+    if not error < _LAYER_ERROR:  # negated, so that NaN fails too
         raise TrainingError(f"the merged weights are not base and adapter: a layer's output differs by {error:.2%}")
 
 

@@ -24,11 +24,7 @@ def end_replacements(
 ) -> dict[int, int]:
     """For each end token among `learned` that the model cannot learn, the one to learn in its place.
 
-    Args:
-        special: the ids of the tokenizer's special tokens.
-
-    Raises:
-        TrainingError: the model has no end token that it can learn.
+    `special` has the ids of the special tokens. Raises `TrainingError` if the model can learn no end token.
     """
     rows = model.get_output_embeddings().weight.detach()
     end_tokens = {token for token in tokenizer.eos_token_ids if token < len(rows)}
@@ -42,7 +38,7 @@ def end_replacements(
     to_replace = sorted(untrained.intersection(learned))
     if trained_tokens := end_tokens - untrained:
         return dict.fromkeys(to_replace, min(trained_tokens))
-    for token in to_replace:
+    for token in to_replace:  # there is no replacement, so keep the token unless it is hopeless
         if has_twin(token, _INSEPARABLE_WITHIN):
             raise TrainingError(
                 f"the model's end token {tokenizer.token_text(token)} is untrained: it has the same weights as unused "

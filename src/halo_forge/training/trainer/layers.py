@@ -54,11 +54,7 @@ class AdaptedModel:
 
 
 def with_new_adapter(base: Any, settings: TrainSettings) -> AdaptedModel:
-    """Put an adapter on the layers that `settings` names. The adapter is float32, whatever the base is.
-
-    Raises:
-        TrainingError: the model has none of these layers.
-    """
+    """Put a float32 adapter on the layers that `settings` names. Raises `TrainingError` if the model has none."""
     targets = list(_targets(base))
     available = [kind for kind in Layers if any(target.kind is kind for target in targets)]
     selected = [target for target in targets if target.kind in settings.layers]

@@ -90,7 +90,8 @@ class LoraTrainer:
         self.device = choose_device()
         if self.device == "cpu" and (warning := torch_on_cpu_warning("training")) is not None:
             report_progress(note=f"WARNING: {warning}")
-        if job.processes > max(1, gpus := torch.cuda.device_count()):
+        gpus = torch.cuda.device_count()
+        if job.processes > max(1, gpus):
             raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
         if self.device == "cuda":
             torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", "0")))  # each process has its own GPU
@@ -226,12 +227,11 @@ class LoraTrainer:
         self._report_progress(stage="merging")
         dtype, save_dtype = model.dtype, stored_dtype(self.config)
         merged = adapters.merged(model, checks.same_output)
-        same, gap = checks.agreement(log_probs, checks.log_probs(merged, examples))
+        same_greedy, gap = checks.agreement(log_probs, checks.log_probs(merged, examples))
         rounding_gap = gap
         if dtype != save_dtype:  # only the weights are rounded: most CPUs are very slow at computing in 16 bits
-            _, rounding_gap = checks.agreement(
-                log_probs, checks.log_probs(cast(cast(merged, save_dtype), dtype), examples)
-            )
+            rounded = cast(cast(merged, save_dtype), dtype)
+            _, rounding_gap = checks.agreement(log_probs, checks.log_probs(rounded, examples))
         save_model(cast(merged, save_dtype), self.weights, self.job.place / FINAL_MODEL, self._encoder.eos_token_ids)
         return TrainFigures(
             examples=len(self.examples),
@@ -241,7 +241,7 @@ class LoraTrainer:
             weight_change=weight_change,
             relative_change=relative_change,
             kl_to_base=kl,
-            same_greedy=same,
+            same_greedy=same_greedy,
             prompts_checked=len(examples),
             logit_gap=gap if dtype == torch.float32 else None,
             rounding_gap=rounding_gap,
@@ -322,19 +322,16 @@ class _SFTTrainer(trl.SFTTrainer):  # type: ignore[misc]  # trl has no types her
 
     def _get_train_sampler(self, _dataset: Any = None) -> _LengthSampler:
         lengths = [len(ids) for ids in self.train_dataset["input_ids"]]
-        return _LengthSampler(
-            lengths, self.args.train_batch_size * self.args.gradient_accumulation_steps, self.args.seed
-        )
+        batch = self.args.train_batch_size * self.args.gradient_accumulation_steps
+        return _LengthSampler(lengths, batch, self.args.seed)
 
     def create_scheduler(self, num_training_steps: int, optimizer: Any = None) -> Any:
-        warmup = int(self.args.warmup_steps * num_training_steps)
+        warmup = int(self.args.warmup_steps * num_training_steps)  # `warmup_steps` holds a share of the steps
 
         def share(step: int) -> float:
-            return (
-                (step + 1) / (warmup + 1)
-                if step < warmup
-                else (num_training_steps - step) / (num_training_steps - warmup)
-            )
+            if step < warmup:
+                return (step + 1) / (warmup + 1)
+            return (num_training_steps - step) / (num_training_steps - warmup)
 
         self.lr_scheduler = torch.optim.lr_scheduler.LambdaLR(self.optimizer if optimizer is None else optimizer, share)
         return self.lr_scheduler
