@@ -70,7 +70,8 @@ def read_urls(value: str, option: str) -> list[str]:
         if not urls:
             raise source.bad(f"it is empty; {format_hint} on each line")
     else:
-        source, urls = Source(option, ModelError), re.split(r"\s*,\s*(?=https?://)", value.strip(), flags=re.IGNORECASE)
+        source = Source(option, ModelError)
+        urls = re.split(r"\s*,\s*(?=https?://)", value.strip(), flags=re.IGNORECASE)  # at each comma before a URL
     for url in urls:
         try:
             is_valid = is_url(url) and urlsplit(url).hostname and urlsplit(url).port != 0 and " " not in url

@@ -22,17 +22,11 @@ _PROMPTS_FOR_EXTRA_SLOT = 6  # a prefix gets another slot if this many prompts w
 
 @dataclass(eq=False, slots=True)
 class _SlotQueue:
-    """The samples of one prompt that are sent one after another, so that they use the same slot.
+    """The samples of one prompt that are sent one after another, so that they use the same slot."""
 
-    Attributes:
-        prefix: the start of the prompt that other prompts share.
-        waiting: a request for the samples that have not been sent yet.
-        running: the sample that the server is generating.
-    """
-
-    prefix: str
-    waiting: Request
-    running: SampleKey | None = None
+    prefix: str  # the start of the prompt that other prompts share
+    waiting: Request  # for the samples that have not been sent yet
+    running: SampleKey | None = None  # the sample that the server is generating
 
 
 class SlotAffinity:
@@ -71,7 +65,7 @@ class SlotAffinity:
         """A queue whose slot is free, and has cached the next sample's prompt or prefix. Empty queues are removed."""
         for queue in [queue for queue in self._queues if queue.running is None]:
             same_prefix = [request for prefix, request in self._postponed if prefix == queue.prefix]
-            if not queue.waiting.count and same_prefix:
+            if not queue.waiting.count and same_prefix:  # its prompt is done, and its slot still has the prefix
                 queue.waiting = same_prefix[0]
                 self._postponed.remove((queue.prefix, queue.waiting))
             if queue.waiting.count:
@@ -90,7 +84,8 @@ class SlotAffinity:
             self._prompt_count += 1
             prefix = request.prompt.shared_start()
             is_in_use = bool(prefix) and any(queue.prefix == prefix for queue in self._queues)
-            if not is_in_use or sum(prefix == other for other, _ in self._postponed) >= _PROMPTS_FOR_EXTRA_SLOT:
+            postponed_count = sum(prefix == other for other, _ in self._postponed) if is_in_use else 0
+            if not is_in_use or postponed_count >= _PROMPTS_FOR_EXTRA_SLOT:
                 return _SlotQueue(prefix, request)
             self._postponed.append((prefix, request))
         self._no_more_requests = request is None

@@ -67,13 +67,9 @@ class PartialAnswer:
 
 @dataclass(slots=True)
 class PartialReply:
-    """What has arrived of a reply so far.
+    """What has arrived of a reply so far. `usage`, `model` and `provider` are the server's values, not validated."""
 
-    Attributes:
-        answers: by their index. Only the completion APIs have more than one.
-        usage, model, provider: the server's raw values, not validated.
-    """
-
+    # by their index; only the completion APIs have more than one
     answers: dict[int, PartialAnswer] = field(default_factory=lambda: defaultdict(PartialAnswer))
     usage: JSONObject = field(default_factory=dict)
     model: object = None

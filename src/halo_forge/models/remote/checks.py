@@ -56,15 +56,12 @@ class AnswerChecks:
 
     def model_of(self, choice: Choice) -> str | None:
         """The name of the model that wrote an answer, as far as the server reveals it."""
-        repeats_name = choice.model == self._model.name and self._model.kind is LLAMACPP  # old versions echo the name
-        return (self._model.answered_as if repeats_name else None) or choice.model
+        if self._model.kind is LLAMACPP and choice.model == self._model.name:  # old versions echo the requested name
+            return self._model.answered_as or choice.model
+        return choice.model
 
     def anomalies(self, choice: Choice, prompt: str, max_tokens: int) -> tuple[Anomaly, ...]:
-        """The ways in which an answer differs from the request, such as a different model or a truncated prompt.
-
-        Raises:
-            ModelError: the server ignores the thinking switch.
-        """
+        """How an answer differs from the request. Raises `ModelError` if the server ignores the thinking switch."""
         if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
             return ()
         name = self.model_of(choice)
@@ -75,6 +72,7 @@ class AnswerChecks:
             Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
             Anomaly.TOKENS_ESTIMATED: choice.is_estimated,
         }
+        self._check_requested_thinking(choice)
         return tuple(anomaly for anomaly, applies in results.items() if applies)
 
     def _is_other_model(self, name: str) -> bool:
@@ -104,33 +102,32 @@ class AnswerChecks:
         return choice.finish is FinishReason.LENGTH and choice.usage.completion < max_tokens and is_at_end
 
     def _thought_anyway(self, choice: Choice) -> bool:
-        """Whether the model thought despite ``--thinking off``, although the server obeyed that setting earlier.
+        """Whether the model thought despite ``--thinking off``. Raises `ModelError` if it has not obeyed that yet."""
+        if self._settings.thinking is not False:
+            return False
+        has_thought = _has_thought(choice)
+        if has_thought and not self._obeys_thinking:
+            raise self._ignored_option_error("--thinking off", "still thinks")
+        self._obeys_thinking = self._obeys_thinking or choice.finish in _COMPLETE_FINISHES
+        return has_thought
 
-        This only adds a warning to the result. If the server has never obeyed the thinking setting, whether on or off,
-        `ModelError` is raised instead.
-        """
+    def _check_requested_thinking(self, choice: Choice) -> None:
+        """Raise `ModelError` if thinking was requested, and none of the first few answers has any."""
         settings = self._settings
-        if settings.thinking is False:
-            has_thought = _has_thought(choice)
-            if has_thought and not self._obeys_thinking:
-                raise self._ignored_option_error("--thinking off", "still thinks")
-            self._obeys_thinking = self._obeys_thinking or choice.finish in _COMPLETE_FINISHES
-            return has_thought
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
         has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
-        if (settings.thinking or has_effort) and not self._obeys_thinking:
-            # More tokens than the text has bytes: the server hides the thinking.
-            is_hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _THINK_TAG_TOKENS
-            self._obeys_thinking = is_hidden or _has_thought(choice)
-            # If the chat template opened the thinking, only the closing tag shows that the model thought.
-            would_show_thinking = choice.finish in _COMPLETE_FINISHES or self._model.chat_template is not None
-            self._answers_without_thinking += would_show_thinking
-            if (
-                self._answers_without_thinking >= _MAX_WITHOUT_THINKING
-                and (error := self.missing_thinking_error) is not None
-            ):
-                raise error
-        return False
+        expects_thinking = has_effort if settings.thinking is None else settings.thinking
+        if not expects_thinking or self._obeys_thinking:
+            return
+        # More tokens than the text has bytes: the server hides the thinking.
+        is_hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _THINK_TAG_TOKENS
+        self._obeys_thinking = is_hidden or _has_thought(choice)
+        # A cut-off answer may be all thinking without a tag, if a chat template that we cannot see has opened it.
+        if choice.finish in _COMPLETE_FINISHES or self._model.chat_template is not None:
+            self._answers_without_thinking += 1
+        error = self.missing_thinking_error
+        if error is not None and self._answers_without_thinking >= _MAX_WITHOUT_THINKING:
+            raise error
 
     def _ignored_option_error(self, option: str, effect: str) -> ModelError:
         refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"

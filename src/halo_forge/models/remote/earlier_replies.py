@@ -20,15 +20,10 @@ _MessageOrCall = TypeVar("_MessageOrCall", Message, ToolCall)
 
 @dataclass(frozen=True, slots=True)
 class EchoRules:
-    """How the fields of `Message.echo` have to be sent to one server.
+    """How the fields of `Message.echo` have to be sent to one server."""
 
-    Attributes:
-        left_out: the fields that the server refuses.
-        fills_reasoning: whether every assistant message needs the key ``reasoning_content``.
-    """
-
-    left_out: frozenset[str] = frozenset()
-    fills_reasoning: bool = False
+    left_out: frozenset[str] = frozenset()  # the fields that the server refuses
+    fills_reasoning: bool = False  # whether every assistant message needs the key ``reasoning_content``
 
     def applied_to(self, prompt: Prompt) -> Prompt:
         """The prompt without the fields that the server refuses."""
@@ -55,14 +50,15 @@ class EchoRules:
         replies = [message for message in prompt.messages if message.role == "assistant"]
         lacks_reasoning = any(REASONING_CONTENT not in (reply.echo or {}) for reply in replies)
         may_fill = lacks_reasoning and not self.fills_reasoning and REASONING_CONTENT not in self.left_out
-        if may_fill and rejected.mentions(REASONING_CONTENT):
+        if may_fill and rejected.mentions(REASONING_CONTENT):  # DeepSeek requires that key, even if it is empty
             return replace(self, fills_reasoning=True)
+        # Otherwise leave out the fields that the error names, or all suspects if it names none.
         suspects = self.sent_fields(prompt) - accepted
         if not suspects:
             return None
         named_in_error = {field for field in suspects if rejected.mentions(field)}
         left_out = self.left_out | (named_in_error or suspects)
-        return EchoRules(left_out, self.fills_reasoning and REASONING_CONTENT not in left_out)
+        return EchoRules(left_out, fills_reasoning=self.fills_reasoning and REASONING_CONTENT not in left_out)
 
     def sent_fields(self, prompt: Prompt) -> set[str]:
         """The names of the echoed fields that are sent with this prompt."""

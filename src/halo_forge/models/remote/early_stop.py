@@ -42,7 +42,7 @@ class EarlyStop:
         """An answer without the text after its program, whether its stream was closed or read whole."""
         if choice.finish is not FinishReason.CODE:
             self._learn_from_answer(prompt, choice)
-        elif choice.usage.prompt is None:
+        elif choice.usage.prompt is None:  # the stream was closed before the server sent its counts
             estimate = math.ceil(_prompt_bytes(prompt) * self._tokens_per_byte)
             choice = replace(choice, usage=replace(choice.usage, prompt=estimate), is_estimated=True)
         cut_text = self._cut(prompt, choice.text, bool(choice.reasoning))
@@ -51,7 +51,8 @@ class EarlyStop:
     def _cut(self, prompt: Prompt, text: str, has_reasoning: bool) -> str | None:
         program_end = prompt.program_end_for(PromptStyle.CHAT)
         shows_thinking = has_reasoning or thinking.thinks(text) or thinking.THINK.end in text
-        if program_end is None or not (shows_thinking or self._opens_thinking is False):
+        may_be_inside_thinking = not shows_thinking and self._opens_thinking is not False
+        if program_end is None or may_be_inside_thinking:
             return None
         return program_end.cut(text)
 

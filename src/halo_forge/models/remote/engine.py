@@ -94,18 +94,19 @@ class OpenAIEngine:
 
         model, prompts = _ask_with_short_retries(address, key, find)
         model = replace(model, template_defaults=prompts.template_defaults)
-        self._prompt_choice, style = prompts.choice, prompts.choice.style
+        self._prompt_choice = prompts.choice
+        style = prompts.choice.style
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
         request_format = _initial_format(model, style, address, settings)
-        request_format.chosen(self.settings)  # raises for settings that the server is known to ignore
+        request_format.user_fields(self.settings)  # raises for settings that the server is known to ignore
         self._has_others = has_others
         self._max_conversations = _parallel_conversations(model, address) if concurrency is None else concurrency
         # A request that waits in the server's queue would get any slot, and not the one that has its prompt.
         self._uses_affinity = (
             model.slots is not None and self._max_conversations <= model.slots and not settings.reuses_prompts
         )
-        self._concurrency = self._max_conversations if self._uses_affinity else concurrency or model.kind.concurrency
+        self._concurrency = self._max_conversations if self._uses_affinity else (concurrency or model.kind.concurrency)
         self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
         self._client = ServerClient(address, key, retry)
         self._requester = Requester(self._client, request_format, self.settings, chosen or {}, self._concurrency)
@@ -174,7 +175,7 @@ class OpenAIEngine:
         settings = self.settings.of(prompt)
         may_be_greedy = settings.temperature < _GREEDY_TEMPERATURE or "temperature" in (settings.left_to_server or ())
         may_end_early = prompt.program_end is not None  # closing a stream ends all its samples
-        return 1 if may_be_greedy or may_end_early else min(self._requester.format.group, self._concurrency)
+        return 1 if may_be_greedy or may_end_early else min(self._requester.format.max_samples, self._concurrency)
 
     def _hold_until_thinking_verified(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
         """Yield the samples, but delay them while the server may be ignoring the thinking setting.
@@ -201,7 +202,7 @@ class OpenAIEngine:
             if sample.error is None:
                 yield from (*failures, sample)
                 failures, problem_ids = [], set()
-            elif sample.prompt_id in self._requester.moderated_ids:
+            elif sample.prompt_id in self._requester.moderated_ids:  # the prompt is at fault, not the server
                 yield sample
             else:
                 failures.append(sample)
@@ -210,13 +211,15 @@ class OpenAIEngine:
                     raise self._final_error(failures)
         if cancel.is_set():
             return
-        if failures and not self._requester.has_answered and (self._requester.refusal is not None or self._has_others):
+        # A server that never answered has failed as a whole if it rejected a request, or if others can take over.
+        may_fail_as_whole = self._requester.rejection_error is not None or self._has_others
+        if failures and not self._requester.has_answered and may_fail_as_whole:
             raise self._final_error(failures)
         yield from failures
 
     def _final_error(self, failed: list[Reply]) -> Exception:
-        if self._requester.refusal is not None and not self._requester.has_answered:
-            return self._requester.refusal
+        if self._requester.rejection_error is not None and not self._requester.has_answered:
+            return self._requester.rejection_error
         last = failed[-1]
         return EngineError(
             f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "

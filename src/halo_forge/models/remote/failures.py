@@ -88,6 +88,7 @@ class RequestRejected(Exception):
         self._unquoted_message = _without_quotations(message, request)
         length_match = _CONTEXT_LENGTH.search(self._unquoted_message)
         self.context = int(length_match[1]) if length_match else count_in(details, "n_ctx")
+        # The code and the server's own words, without the "HTTP 400: " with which `failure` starts the message.
         self._searched_text = f"{self.code} {self._unquoted_message.partition(': ')[2]}".lower()
 
     def mentions(self, field: str) -> bool:
@@ -208,31 +209,27 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     details = as_object(as_object(content).get("error"))
     status = response.status_code
     if response.is_success:  # gateways and streams report an error this way, with the HTTP status as its code
-        status = details["code"] if type(details.get("code")) is int else httpx.codes.BAD_GATEWAY
-        status = status if 400 <= status < 600 else httpx.codes.BAD_GATEWAY
+        code = details.get("code")
+        status = code if type(code) is int and 400 <= code < 600 else httpx.codes.BAD_GATEWAY
         if (details.get("code") or details.get("type")) in _RATE_LIMIT_CODES:
             status = httpx.codes.TOO_MANY_REQUESTS
     message = without_key(f"HTTP {response.status_code}: {_error_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
     rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
     may_be_temporary = (status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
-    if (
-        not may_be_temporary
-        or rejected.code == _NO_QUOTA_CODE
-        or rejected.is_about_context
-        or rejected.is_about_tool_call
-    ):
+    waiting_is_useless = rejected.code == _NO_QUOTA_CODE or rejected.is_about_context or rejected.is_about_tool_call
+    if not may_be_temporary or waiting_is_useless:
         return rejected
     busy = status == httpx.codes.TOO_MANY_REQUESTS
-    kind = AnswerFailed if response.is_success and not busy else TransientError
+    error_type = AnswerFailed if response.is_success and not busy else TransientError
     pause_s = _retry_after(response.headers.get("retry-after", ""))
-    return kind(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
+    return error_type(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
 
 
-def non_json_error(body: bytes, key: str | None, kind: type[TransientError]) -> TransientError:
+def non_json_error(body: bytes, key: str | None, error_type: type[TransientError]) -> TransientError:
     """The exception for a reply that has a status of success, but is not JSON, such as the page of a firewall."""
     text = without_key(one_line(_HTML_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
     message = f"the reply is not JSON: {text or 'it is empty'}"[:_MAX_MESSAGE_CHARS]
-    return kind(message, may_be_refusal=not reports_server_fault(text))
+    return error_type(message, may_be_refusal=not reports_server_fault(text))
 
 
 def _without_quotations(message: str, request: str) -> str:
@@ -242,10 +239,12 @@ def _without_quotations(message: str, request: str) -> str:
     if not quoted_parts:
         return message
     request_words = _words_only(_ESCAPED_SPACE.sub(" ", request))
-    own_parts = (
-        part for part in quoted_parts if " " not in _words_only(part) or _words_only(part) not in request_words
-    )
-    return status + separator + first + "".join(own_parts)
+
+    def repeats_request(part: str) -> bool:
+        words = _words_only(part)
+        return " " in words and words in request_words  # a single word, such as the name of a field, is kept
+
+    return status + separator + first + "".join(part for part in quoted_parts if not repeats_request(part))
 
 
 def _words_only(text: str) -> str:

@@ -165,11 +165,13 @@ class ServerClient:
                 first_failure = now if first_failure is None else first_failure
                 failures += 1
                 failed_answers += isinstance(error, AnswerFailed)
-                failures_while_up += self._last_answer_at > last_attempt and not error.busy
+                others_were_answered = self._last_answer_at > last_attempt
+                failures_while_up += others_were_answered and not error.busy
                 last_attempt = now
                 if failures_while_up >= retry.max_attempts or failed_answers >= retry.max_failed_answers:
                     raise NoAnswer(f"the server failed each time it was asked: {error}") from error
-                is_up = self._open_streams or isinstance(error, AnswerFailed)
+                # The server counts as up while it streams other answers, or if it at least started this one.
+                is_up = self._open_streams > 0 or isinstance(error, AnswerFailed)
                 if not is_up and self.outage_s is None:
                     self._failing_since = now
                 outage_s = 0.0 if is_up else now - max(first_failure, self._last_answer_at)
@@ -244,10 +246,11 @@ class ServerClient:
 
     async def _time_out_when_silent(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
         while True:
+            # Until its answer starts, a request may be queued, so data for any other request counts as activity.
             active_at = attempt.active_at if attempt.is_streaming else max(attempt.active_at, self._last_event_at)
             left_s = active_at + self.retry.timeout_s - time.monotonic()
             if left_s <= 0:
-                timeout.reschedule(0)
+                timeout.reschedule(0)  # a deadline in the past, so `_send` times out now
                 return
             await asyncio.sleep(left_s)
 
@@ -262,19 +265,20 @@ class ServerClient:
                 self._feed(response, reader, raw)
                 return reader.finish(streamed=False)
         async for raw in _events(response):
-            self._open_streams += not attempt.is_streaming
-            attempt.is_streaming = True
+            if not attempt.is_streaming:
+                self._open_streams += 1
+                attempt.is_streaming = True
             attempt.active_at = self._last_event_at = time.monotonic()
-            self._feed(response, reader, raw, broken=AnswerFailed)
+            self._feed(response, reader, raw, error_type=AnswerFailed)
             if reader.is_done:  # the connection is closed with the response, which makes the server stop
                 break
         return reader.finish(streamed=True)
 
     def _feed(
-        self, response: httpx.Response, reader: Reader[T], raw: bytes, broken: type[TransientError] = TransientError
+        self, response: httpx.Response, reader: Reader[T], raw: bytes, error_type: type[TransientError] = TransientError
     ) -> None:
         if (event := _json_object(raw)) is None:
-            raise non_json_error(raw, self._key, broken)
+            raise non_json_error(raw, self._key, error_type)
         if (error := reported_error(event)) is not None and not reports_loop(event):
             raise failure(response, error, self._key)
         reader.feed(event)

@@ -155,7 +155,7 @@ class _Dispatcher:
                 if isinstance(item, Reply):
                     yield item
                     continue
-                active_threads -= 1
+                active_threads -= 1  # any other item is the last one of a server's thread
                 if isinstance(item, EngineError):
                     failure = item
                     if active_threads:
@@ -213,7 +213,7 @@ class _Dispatcher:
         with self._condition:
             while not (self._stopped.is_set() or self._is_finished):
                 if (request := self._take_request(engine)) is not None and request is not NOTHING_YET:
-                    self._unassigned.append(request)
+                    self._unassigned.append(request)  # put it back; `_assigned_requests` takes it from there
                     return True
                 # All servers stop together, because a conversation's next request may be for any of them.
                 self._is_finished = not (self._unassigned or self._all_pending)

@@ -60,6 +60,7 @@ def _families(name: str) -> set[str]:
 
 
 def _versions(name: str) -> set[str]:
+    """The versions in a name, as bare digits: 2.5, 2-5 and 2p5 all give "25", and 3.0 gives "3"."""
     return {re.sub(r"\D", "", version).rstrip("0") for version in _VERSION.findall(name)}
 
 

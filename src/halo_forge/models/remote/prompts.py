@@ -44,13 +44,10 @@ _CHAT_CAPABILITIES = ("tools", "thinking", "vision")  # among Ollama's capabilit
 
 @dataclass(frozen=True, slots=True)
 class ServedPrompts:
-    """How a server's model is prompted.
-
-    Attributes:
-        template_defaults: template variables that requests must set, because the server overrides their defaults.
-    """
+    """How a server's model is prompted."""
 
     choice: PromptChoice
+    # template variables that requests must set, because the server overrides their defaults
     template_defaults: JSONObject = field(default_factory=dict)
 
 
@@ -91,6 +88,7 @@ async def _llama_server_prompts(
     thinking = False if switches_off else settings.thinking
     prompt = await render_on_server(thinking)
     if thinking is None and thinks_by_default is not None and prompt is not None:
+        # The template has a switch that nobody set. It is on if switching it on leaves the server's prompt unchanged.
         thinking = prompt == await render_on_server(thinking=True)
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None and (difference := template.difference(reference, prompt)) is not None:
@@ -125,9 +123,11 @@ async def _ollama_choice(client: ServerClient, model: ServedModel, settings: Sam
         or _BUILT_IN_TEMPLATE.search(str(details.get("modelfile"))) is not None
         or any(name in capabilities for name in _CHAT_CAPABILITIES)
     )
-    no_template = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
-    stored_choice = choice_from_metadata(as_object(details.get("model_info")))
-    choice = choose(settings, WITH_TEMPLATE, lambda: (stored_choice or WITH_TEMPLATE) if is_chat_model else no_template)
+    if is_chat_model:
+        detected = choice_from_metadata(as_object(details.get("model_info"))) or WITH_TEMPLATE
+    else:
+        detected = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
+    choice = choose(settings, WITH_TEMPLATE, lambda: detected)
     # Ollama enables thinking for every model that supports it, whatever the default of the model's template is.
     thinks_by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
     thinking = thinks_by_default if settings.thinking is None else settings.thinking

@@ -32,7 +32,7 @@ from halo_forge.types.usage import Usage
 _TOOL_CALL_REASONS = ("tool_calls", "tool_use", "function_call", *BROKEN_CALLS)
 # Servers invent their own finish reasons for failures, so any reason that is not listed here counts as a failure.
 _FINISH_REASONS = {
-    word: reason
+    name: reason
     for reason, names in {
         FinishReason.STOP: "stop stop_sequence eos eos_token end end_turn end_of_turn normal complete completed",
         FinishReason.LENGTH: "length max_tokens max_output_tokens model_length model_context_window_exceeded",
@@ -40,7 +40,7 @@ _FINISH_REASONS = {
         "prohibited_content guardrail_intervened",
         FinishReason.UNKNOWN: " ".join((*_TOOL_CALL_REASONS, REPETITION)),
     }.items()
-    for word in names.split()
+    for name in names.split()
 }
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _INTERRUPTED = re.compile("abort|cancel|timeout")  # finish reasons for which the request is not at fault
@@ -136,7 +136,8 @@ class ReplyReader:
         if usage.completion is None:
             # Most servers send an event for each token, but hosted services put several tokens in one event.
             min_tokens = len((reasoning + text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
-            usage = replace(usage, completion=max(len(answer.text), min_tokens) if ids is None else len(ids))
+            event_count = len(answer.text)
+            usage = replace(usage, completion=max(event_count, min_tokens) if ids is None else len(ids))
         return Choice(
             text,
             FinishReason.CODE,
@@ -157,7 +158,7 @@ class ReplyReader:
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
         calls, broken_call = answer.calls.finish()
         if not answer.calls and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
-            broken_call = UNPARSED_CALL
+            broken_call = UNPARSED_CALL  # the finish reason announces a call, but none arrived
         if answer.reason is None and self._is_chat and not calls:
             finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
 
@@ -186,9 +187,10 @@ class ReplyReader:
         text, usage = choice.text, choice.usage
         hit_limit = choice.finish is FinishReason.LENGTH
         # A completion may end at once, or after a line break. A chat model always writes something.
-        is_lost = self._is_chat and not hit_limit
-        is_lost = is_lost or (not text and (usage.completion == 0 or choice.finish is FinishReason.UNKNOWN))
-        if is_lost and not (choice.reasoning or usage.completion or has_looped):
+        should_have_text = self._is_chat and not hit_limit
+        has_no_normal_end = not text and (usage.completion == 0 or choice.finish is FinishReason.UNKNOWN)
+        has_generated = choice.reasoning or usage.completion or has_looped
+        if (should_have_text or has_no_normal_end) and not has_generated:
             raise EmptyAnswer("the answer is empty, and no token was generated", may_be_refusal=True)
         has_only_thought = choice.reasoning or usage.thinking or (hit_limit and self._is_chat and not text)
         if not has_only_thought:
@@ -206,7 +208,8 @@ class ReplyReader:
         if n_tokens >= self._max_tokens:
             return FinishReason.LENGTH
         _, fence, rest = text.rpartition("```")
-        if (fence and rest[:1].isalpha()) or not (text.strip() or has_thought):
+        has_open_code_block = fence and rest[:1].isalpha()  # the last fence is an opening one, such as ```python
+        if has_open_code_block or not (text.strip() or has_thought):
             raise AnswerFailed("the answer breaks off, and has no finish reason")
         return FinishReason.UNKNOWN
 
@@ -215,11 +218,11 @@ def _parse_finish_reason(reason: str | None) -> FinishReason:
     """What a server's finish reason means. Raises `AnswerFailed` if the server has aborted the answer."""
     if reason is None:
         return FinishReason.UNKNOWN
-    word = _normalized_reason(reason)
-    if word not in _FINISH_REASONS:
+    name = _normalized_reason(reason)
+    if name not in _FINISH_REASONS:
         message = f"the server aborted the reply (finish reason {_clean_name(str(reason))})"
-        raise AnswerFailed(message, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
-    return _FINISH_REASONS[word]
+        raise AnswerFailed(message, may_be_refusal=not (reports_server_fault(name) or _INTERRUPTED.search(name)))
+    return _FINISH_REASONS[name]
 
 
 def _normalized_reason(reason: str | None) -> str:

@@ -2,7 +2,8 @@
 
 The APIs are OpenAI's (https://platform.openai.com/docs/api-reference), Ollama's (https://docs.ollama.com/api) and
 Anthropic's. A setting that the user chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's
-API unless the user asks for it.
+API unless the user asks for it. `RequestFormat.of` gives the first format, `request_body` applies a format, and after a
+rejection `without_rejected` gives the next one to try.
 """
 
 from __future__ import annotations
@@ -39,12 +40,12 @@ class RequestFormat:
     api: Api
     model: ServedModel
     dropped: frozenset[str] = frozenset()  # optional fields that the server refuses
-    group: int = 1  # number of samples that one request may ask for
+    max_samples: int = 1  # number of samples that one request may ask for
     # sampling setting -> the server's name for it. Settings that the server refuses are absent
     names: Mapping[str, str] = field(default_factory=lambda: {setting: setting for setting in _CORE_SETTINGS})
-    stops: int | None = None  # how many stop sequences the server accepts; `None` means any number
-    thinks: bool = False  # whether the model was seen to think; stop sequences are then not sent
-    thinking: ThinkingField = ThinkingField.PLAIN
+    max_stops: int | None = None  # how many stop sequences the server accepts; `None` means any number
+    has_seen_thinking: bool = False  # if the model thinks, stop sequences are not sent
+    thinking_field: ThinkingField = ThinkingField.PLAIN
     echo: EchoRules = field(default_factory=EchoRules)  # how the model's earlier thinking is sent back
     may_fall_back: bool = False  # whether chat completions are used if the server does not have `api`
 
@@ -69,7 +70,7 @@ class RequestFormat:
     def omitted(self) -> tuple[str, ...]:
         """The sampling settings that the server refuses."""
         refused = tuple(setting for setting in _CORE_SETTINGS if setting not in self.names)
-        return (*refused, "stop") if self.stops == 0 else refused
+        return (*refused, "stop") if self.max_stops == 0 else refused
 
     @property
     def min_token_limit(self) -> int:
@@ -81,19 +82,19 @@ class RequestFormat:
 
         The server would apply them to the thinking too, and any new chat answer may start with thinking.
         """
-        may_think = self.thinks or (self.style is PromptStyle.CHAT and not prompt.answer_start)
-        return () if may_think else prompt.stop(self.style)[: self.stops]
+        may_think = self.has_seen_thinking or (self.style is PromptStyle.CHAT and not prompt.answer_start)
+        return () if may_think else prompt.stop(self.style)[: self.max_stops]
 
-    def optional(self, settings: SamplingSettings) -> JSONObject:
+    def optional_fields(self, settings: SamplingSettings) -> JSONObject:
         """The fields that are left out if the server refuses them."""
-        fields = optional_fields(self.model, self.api, settings, self.thinking)
+        fields = optional_fields(self.model, self.api, settings, self.thinking_field)
         # Ollama's native API streams by default. Streams from its /v1 API lose the error for a malformed tool call.
         if not self.api.is_ollama_native and not (self.model.kind is OLLAMA and settings.offers_tools):
             fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
         return {name: value for name, value in fields.items() if name not in dropped}
 
-    def chosen(self, settings: SamplingSettings) -> dict[str, JSONObject]:
+    def user_fields(self, settings: SamplingSettings) -> dict[str, JSONObject]:
         """The extra request fields that the user asked for, grouped by the command-line option that asked for them."""
         return chosen_fields(self.model, self.api, settings)
 
@@ -108,6 +109,7 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
         "top_p": settings.top_p,
         "seed": prompt.seed_of(request.first_index),
     }
+    # A value that the prompt sets itself is sent even if the run leaves that setting to the server.
     left_to_server = {name for name in settings.left_to_server or () if getattr(prompt.sampling, name, None) is None}
     sampling: JSONObject = {
         fmt.names[name]: values[name] for name in values if name in fmt.names and name not in left_to_server
@@ -116,14 +118,16 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
         sampling["stop_sequences" if fmt.api is Api.MESSAGES else "stop"] = list(stops)
     if request.count > 1:
         sampling["n"] = request.count
-    optional = fmt.optional(settings)
-    if fmt.api.is_ollama_native:
+    optional = fmt.optional_fields(settings)
+    if fmt.api.is_ollama_native:  # by default, Ollama cuts what does not fit its context
         sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
     body = {"model": fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
-    is_shortened = max_tokens < settings.max_total_tokens
-    if is_shortened and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
-        del body["thinking"]  # Anthropic would refuse the budget, and not say whether the prompt fits
-    for fields in fmt.chosen(settings).values():
+    # The caller lowers `max_tokens` to test whether a prompt fits. Anthropic would then refuse a thinking budget that
+    # exceeds the limit, and say nothing about the prompt.
+    has_lowered_limit = max_tokens < settings.max_total_tokens
+    if has_lowered_limit and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
+        del body["thinking"]
+    for fields in fmt.user_fields(settings).values():
         body = _deep_merge(body, fields)
     if body.get("stream") is not True:
         body.pop("stream_options", None)
@@ -163,62 +167,93 @@ def without_rejected(
     fmt: RequestFormat,
     rejected: RequestRejected,
     settings: SamplingSettings,
-    chosen: Container[str],
+    user_settings: Container[str],
     *,
     is_chat: bool = False,
 ) -> RequestFormat | None:
-    """The format without the part that the server rejected, or ``None`` if that part cannot be left out.
+    """The format to try after a rejection, or ``None`` if the rejected part cannot be changed or left out.
+
+    Only the first of these that applies is changed: the API, optional fields, a sampling setting, the stop sequences.
 
     Args:
-        chosen: the settings that the user set explicitly, which are never left out.
+        user_settings: the sampling settings that the user set explicitly, which are never left out.
         is_chat: whether the request has to stay a chat, whatever the server says of its template.
     """
-    message = rejected.message.lower()
     if fmt.api is Api.CHAT and rejected.asks_for_responses_api:
         responses_format = RequestFormat.of(fmt.model, PromptStyle.CHAT, Api.RESPONSES)
-        if "seed" in chosen:  # the Responses API has no seed, and its rejection tells the user so
+        if "seed" in user_settings:  # that API has no seed; send it anyway, so that the rejection tells the user
             return replace(responses_format, names={**responses_format.names, "seed": "seed"})
         return responses_format
     if fmt.may_fall_back and rejected.status in _NO_SUCH_API_STATUSES:  # a proxy may pass on only OpenAI's paths
         return RequestFormat.of(fmt.model, PromptStyle.CHAT)
-    if rejected.status not in (400, 422):
-        return None
     may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not is_chat
     if rejected.lacks_chat_template and fmt.api is Api.CHAT and may_be_base_model:
         # Switching to completions is safe: with a base model, no chat request can have succeeded yet.
         return RequestFormat.of(fmt.model, prompting.style_of(settings, PromptStyle.COMPLETION))
-    if rejected.is_about_context or rejected.hit_limit_in_thinking or rejected.is_about_policy:
+
+    is_about_content = rejected.is_about_context or rejected.hit_limit_in_thinking or rejected.is_about_policy
+    if rejected.status not in (400, 422) or is_about_content:  # no field is at fault
         return None
-    refused_fields = {name for name in fmt.optional(settings) if rejected.mentions(name)}
+    return (
+        _adapt_optional_fields(fmt, rejected, settings)
+        or _adapt_sampling_setting(fmt, rejected, user_settings)
+        or _adapt_stops(fmt, rejected)
+    )
+
+
+def _adapt_optional_fields(
+    fmt: RequestFormat, rejected: RequestRejected, settings: SamplingSettings
+) -> RequestFormat | None:
+    """Give ``thinking`` the format that the error asks for, or else drop the optional fields that it names."""
+    message = rejected.message.lower()
+    refused_fields = {name for name in fmt.optional_fields(settings) if rejected.mentions(name)}
     if _BECAUSE_OF_THINKING.search(message):
         refused_fields.discard("thinking")
-    elif (thinking_field := _required_thinking_field(fmt.thinking, message, settings.thinking)) is not fmt.thinking:
-        return replace(fmt, thinking=thinking_field)
-    if refused_fields:
-        return replace(fmt, dropped=fmt.dropped | refused_fields, group=1)
-    is_unsupported = any(word in message for word in _UNSUPPORTED_PHRASES)
+    else:
+        required = _required_thinking_field(fmt.thinking_field, message, settings.thinking)
+        if required is not fmt.thinking_field:
+            return replace(fmt, thinking_field=required)
+    # Several samples in one request need the field for token ids, which may be among the dropped ones.
+    return replace(fmt, dropped=fmt.dropped | refused_fields, max_samples=1) if refused_fields else None
+
+
+def _adapt_sampling_setting(
+    fmt: RequestFormat, rejected: RequestRejected, user_settings: Container[str]
+) -> RequestFormat | None:
+    """Try the alternative name of a setting that the error names, or else drop that setting."""
+    message = rejected.message.lower()
+    is_unsupported = any(phrase in message for phrase in _UNSUPPORTED_PHRASES)
+    refuses_unknown_fields = "extra" in message  # Mistral: "Extra inputs are not permitted"
     for setting in rejected_settings(fmt, rejected):
         if setting == "max_tokens" and not is_unsupported:
             continue  # only the value is wrong, and without a limit an answer may be long and expensive
-        # A server that ignores unknown fields would ignore the other name of the seed too.
-        alternative = None if setting == "seed" and "extra" not in message else _ALTERNATIVE_NAMES.get(setting)
+        alternative = _ALTERNATIVE_NAMES.get(setting)
+        if setting == "seed" and not refuses_unknown_fields:
+            alternative = None  # this server might silently ignore "random_seed"
         if alternative is not None and fmt.names[setting] != alternative and fmt.api is Api.CHAT:
             return replace(fmt, names={**fmt.names, setting: alternative})
-        if setting not in chosen:
+        if setting not in user_settings:
             names = {key: name for key, name in fmt.names.items() if key != setting}
-            return replace(fmt, names=names, group=1 if setting == "seed" else fmt.group)
-    if fmt.stops != 0 and rejected.mentions("stop"):
-        return replace(fmt, stops=_OPENAI_MAX_STOPS if fmt.stops is None else 0)  # the client applies the stops too
+            return replace(fmt, names=names, max_samples=1 if setting == "seed" else fmt.max_samples)
     return None
 
 
+def _adapt_stops(fmt: RequestFormat, rejected: RequestRejected) -> RequestFormat | None:
+    """Send first as many stop sequences as OpenAI accepts, and then none. Answers are still cut at all of them."""
+    if fmt.max_stops == 0 or not rejected.mentions("stop"):
+        return None
+    return replace(fmt, max_stops=_OPENAI_MAX_STOPS if fmt.max_stops is None else 0)
+
+
 def _required_thinking_field(sent: ThinkingField, message: str, is_on: bool | None) -> ThinkingField:
-    """The format of the field ``thinking`` that the server's error message asks for. No format is tried twice."""
-    if not is_on:
-        return ThinkingField.BETWEEN_TOOLS if is_on is False and "between_tools" in message else sent
-    if sent is ThinkingField.PLAIN and "budget_tokens" in message:
+    """The format of the field ``thinking`` that the error asks for, or else `sent`. No format is tried twice."""
+    if is_on is False and "between_tools" in message:  # 'Use "thinking.type.between_tools"'
+        return ThinkingField.BETWEEN_TOOLS
+    if is_on and sent is ThinkingField.PLAIN and "budget_tokens" in message:  # "budget_tokens: Field required"
         return ThinkingField.BUDGET
-    return ThinkingField.ADAPTIVE if "adaptive" in message else sent
+    if is_on and "adaptive" in message:  # 'Use "thinking.type.adaptive"'
+        return ThinkingField.ADAPTIVE
+    return sent
 
 
 def rejected_settings(fmt: RequestFormat, rejected: RequestRejected) -> list[str]:

@@ -49,9 +49,9 @@ class Requester:
         checks: checks the answers, and remembers what they have shown about the server.
         has_answered: whether any request has been answered.
         needs_context: whether the server will report its context only after the next answer.
-        moderated: ids of the problems whose prompts the service's moderation refused.
-        refusal: the error for the last rejection whose cause may be one prompt or every request. It ends the run if no
-            prompt gets an answer.
+        moderated_ids: ids of the problems whose prompts the service's moderation refused.
+        rejection_error: the error for the last rejection whose cause may be one prompt or every request. It ends the
+            run if no prompt gets an answer.
     """
 
     def __init__(
@@ -59,16 +59,16 @@ class Requester:
         client: ServerClient,
         fmt: RequestFormat,
         settings: SamplingSettings,
-        chosen: Mapping[str, str],
+        user_options: Mapping[str, str],  # each sampling setting that the user set -> its command-line option
         concurrency: int,
     ) -> None:
         self.format = fmt
         self.has_answered = False
         self.moderated_ids: set[str] = set()
-        self.refusal: ModelError | None = None
+        self.rejection_error: ModelError | None = None
         self._client = client
         self._settings = settings
-        self._chosen = chosen
+        self._user_options = user_options
         self._accepted_echo_fields: set[str] = set()
         self.checks = AnswerChecks(fmt.model, settings, client.base)
         self._throttle = Throttle(concurrency)
@@ -122,7 +122,10 @@ class Requester:
             self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
 
     async def _send_until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
-        """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
+        """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none.
+
+        The remedies for a rejection are, in order: another format, fewer parallel requests, another echo, a pause.
+        """
         prompt = request.prompt
         test = RefusalTest(partial(self._passes_control, request))
         rejections = 0
@@ -146,16 +149,18 @@ class Requester:
                 continue
             if not (fmt.sent_stops(prompt) and any(map(_stopped_in_thinking, choices))):
                 return fmt, choices
-            self.format = replace(self.format, thinks=True)
+            # One of our stop sequences may have cut the answer off while it was thinking, so ask again without them.
+            self.format = replace(self.format, has_seen_thinking=True)
 
     async def _pause_or_give_up(
         self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected, rejections: int, test: RefusalTest
     ) -> None:
+        """Wait before the next attempt, or raise `NoAnswer`, `Refused` or `ModelError` if there is to be none."""
         is_last_attempt = rejections >= self._client.retry.max_failed_answers
-        uses_control = prompt.in_conversation and rejected.may_be_refusal
-        if uses_control:
+        may_refuse_model_text = prompt.in_conversation and rejected.may_be_refusal
+        if may_refuse_model_text:  # control requests decide this, and not the text of the error
             await test.record_failure(rejected)
-        if is_last_attempt or not uses_control:
+        if is_last_attempt or not may_refuse_model_text:
             may_retry, why = self._classify_rejection(prompt, fmt, rejected)
             if is_last_attempt or not may_retry:
                 raise NoAnswer(why)
@@ -183,7 +188,7 @@ class Requester:
         except TransientError:
             return False
         except RequestRejected as rejected:
-            return rejected.hit_limit_in_thinking
+            return rejected.hit_limit_in_thinking  # then the model did run
         return True
 
     async def _retry_with_other_echo(
@@ -250,6 +255,7 @@ class Requester:
             if not rejected.is_about_context or rejected.is_shared_context_full:
                 raise
             too_long = rejected
+        # The prompt and `max_tokens` together exceed the context. The lowest token limit shows if the prompt fits.
         self.checks.context = context = too_long.context or self.checks.context
         try:
             (probe,) = await self._send(replace(request, count=1), fmt, fmt.min_token_limit, test)
@@ -262,7 +268,8 @@ class Requester:
             if request.prompt.has_replies:  # the conversation has filled the context
                 return [Choice("", FinishReason.CONTEXT, Usage(probe.usage.prompt, completion=0))]
             raise too_long
-        return await self._send(request, fmt, max(1, min(max_tokens, context - probe.usage.prompt)), test)
+        free_tokens = context - probe.usage.prompt
+        return await self._send(request, fmt, max(1, min(max_tokens, free_tokens)), test)
 
     def _adapt_format(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> bool:
         """Adapt the request format to a rejection, and return whether there is a new format to try.
@@ -270,10 +277,10 @@ class Requester:
         A concurrent request may have adapted the format already.
         """
         # Once the format has worked, an error that names one of its fields is more likely about the conversation.
-        has_worked = prompt.in_conversation and self.has_answered and not rejected_settings(fmt, rejected)
-        if self.format is fmt and not has_worked:
-            adapted = without_rejected(fmt, rejected, self._settings, self._chosen, is_chat=prompt.in_conversation)
-            self.format = adapted or fmt
+        is_about_conversation = prompt.in_conversation and self.has_answered and not rejected_settings(fmt, rejected)
+        if self.format is fmt and not is_about_conversation:
+            is_chat = prompt.in_conversation
+            self.format = without_rejected(fmt, rejected, self._settings, self._user_options, is_chat=is_chat) or fmt
             if "thinking" in self.format.dropped - fmt.dropped:
                 self.checks.switch_refusal = rejected.message
         return self.format is not fmt
@@ -293,11 +300,11 @@ class Requester:
                 f"leaves no room for an answer of {limit} tokens (--max-tokens) in the context of the server at {base} "
                 f"({rejected.message}); lower it, or give the server a longer one"
             )
-            self.refusal = ModelError(f"problem '{prompt.id}' {why}")
+            self.rejection_error = ModelError(f"problem '{prompt.id}' {why}")
             return self.has_answered, f"the prompt {why}"
         settings = rejected_settings(fmt, rejected)
-        options = [self._chosen[name] for name in settings if name in self._chosen]
-        for option, fields in fmt.chosen(self._settings).items():
+        options = [self._user_options[name] for name in settings if name in self._user_options]  # those at fault
+        for option, fields in fmt.user_fields(self._settings).items():
             if any(map(rejected.mentions, fields)):
                 options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
@@ -307,10 +314,11 @@ class Requester:
                 f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
                 f"{fmt.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
             )
-        self.refusal = servers.rejection_error(rejected, base, model, options)
-        if rejected.status not in _PROMPT_SPECIFIC_STATUSES or ((options or settings) and not self.has_answered):
-            raise self.refusal from rejected
-        return self.has_answered, why
+        self.rejection_error = servers.rejection_error(rejected, base, model, options)
+        setting_never_worked = (options or settings) and not self.has_answered
+        if rejected.status not in _PROMPT_SPECIFIC_STATUSES or setting_never_worked:
+            raise self.rejection_error from rejected
+        return self.has_answered, why  # if the server answers other prompts, this rejection may be chance
 
     async def _learn_from_answer(self, prompt: Prompt, fmt: RequestFormat, choice: Choice) -> None:
         if choice.finish is FinishReason.CONTEXT:
@@ -318,12 +326,12 @@ class Requester:
         self.has_answered = True
         self._accepted_echo_fields |= fmt.echo.sent_fields(prompt)
         self._throttle.note_answer()
-        if fmt.thinking is not ThinkingField.PLAIN and "thinking" not in fmt.dropped:
+        if fmt.thinking_field is not ThinkingField.PLAIN and "thinking" not in fmt.dropped:
             self.checks.assume_obeys_thinking()  # the server asked for this format, and Anthropic hides the thinking
         # Token ids give the length of each sample, so later requests may ask for several.
         has_lengths = fmt.model.kind.returns_token_ids and choice.token_ids is not None
-        if has_lengths and fmt.group == 1 and self.format is fmt and "seed" in fmt.names:
-            self.format = replace(fmt, group=_SAMPLES_PER_REQUEST)
+        if has_lengths and fmt.max_samples == 1 and self.format is fmt and "seed" in fmt.names:
+            self.format = replace(fmt, max_samples=_SAMPLES_PER_REQUEST)
         if self.needs_context:  # Ollama reports the context length only once the model is loaded
             self.checks.context = await servers.ollama_context(self._client, fmt.model.name)
             self.needs_context = False
@@ -401,7 +409,8 @@ def _stopped_in_thinking(choice: Choice) -> bool:
 
 def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:
     """The text up to the first stop sequence after the thinking; ``None`` if there is none."""
-    end = -1 if thinking.thinks(text) else text.find(thinking.THINK.end)  # the template may have opened the thinking
-    start = 0 if end < 0 else end + len(thinking.THINK.end)
+    start = 0  # `truncate_at_stop` skips the thinking only if the text has its opening tag
+    if not thinking.thinks(text) and thinking.THINK.end in text:  # the chat template wrote that tag
+        start = text.index(thinking.THINK.end) + len(thinking.THINK.end)
     cut = prompting.truncate_at_stop(text[start:], stops)
     return None if cut is None else text[:start] + cut

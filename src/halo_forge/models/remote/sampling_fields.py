@@ -48,11 +48,8 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         if name not in omitted_names and name not in settings.in_use(OFF_VALUES)
     }
     # Any other setting could change the order of the samplers, or the temperature that the prefilter assumes.
-    if (
-        kind is LLAMACPP
-        and settings.temperature > 0
-        and not (left_to_server or settings.in_use(OFF_VALUES) or settings.request_fields)
-    ):
+    has_other_settings = left_to_server or settings.in_use(OFF_VALUES) or settings.request_fields
+    if kind is LLAMACPP and settings.temperature > 0 and not has_other_settings:
         # The server's own penalties must stay off, so their sampler is not listed.
         fields |= negligible_tokens.prefilter_fields(settings, penalties=False)
     # Fill-in-the-middle stops at special tokens, so the server must not strip them from the text.
@@ -76,7 +73,7 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     if model.template_defaults:
         fields["chat_template_kwargs"] = dict(model.template_defaults)
     if settings.thinking is None or kind.renders_template or api.is_ollama_native:
-        return fields
+        return fields  # no switch is needed, or `chosen_fields` sets the one that this server is known to have
     # Each service has its own field for thinking, so all are sent. The reply shows whether one of them worked.
     if api is Api.RESPONSES:
         return fields if settings.thinking else {**fields, "reasoning": {"effort": "none"}}

@@ -81,34 +81,41 @@ async def find_served_model(
         connection_error = ModelError(f"{error}; start the server, or correct its address")
         if address.model is None or dry_run:
             raise connection_error from error
-    answered_as = None
     if address.model is None:
-        card = _only_model(cards, address.base)
-    elif (matching_card := next((card for card in cards if _is_named(card, address.model)), None)) is not None:
-        card = matching_card
-    else:
-        try:
-            if dry_run:
-                hint = did_you_mean(address.model, [card["id"] for card in cards])
-                _log.warning("the server does not list '%s'%s; only a real run tests that name", address.model, hint)
-            else:
-                answered_as = await _send_test_request(client, address.model, style)
-        except RequestRejected as rejected:
-            is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
-            if is_wrong_name and not rejected.asks_for_responses_api:
-                raise _no_model_error(rejected, address.base, address.model, cards) from rejected
-        except EngineError as error:
-            if connection_error is not None:
-                raise connection_error from error
-        card = cards[0] if cards else {"id": address.model}  # any listed model shows the kind of server
-        if len(cards) != 1 or card.get("owned_by") != LLAMACPP.owned_by:
-            model = await _from_card(client, {key: card[key] for key in _SERVER_KEYS if key in card}, ())
-            return replace(model, name=address.model, aliases=frozenset(), answered_as=answered_as)
-        model = await _from_card(client, card, cards)  # llama-server answers any name with its only model
-        if address.model in model.aliases:
-            return replace(model, name=address.model)
-        return replace(model, name=address.model, aliases=frozenset(), answered_as=card["id"])
-    return await _from_card(client, card, cards)
+        return await _from_card(client, _only_model(cards, address.base), cards)
+    for card in cards:
+        if _is_named(card, address.model):
+            return await _from_card(client, card, cards)
+
+    answered_as = None
+    try:
+        if dry_run:
+            hint = did_you_mean(address.model, [card["id"] for card in cards])
+            _log.warning("the server does not list '%s'%s; only a real run tests that name", address.model, hint)
+        else:
+            answered_as = await _send_test_request(client, address.model, style)
+    except RequestRejected as rejected:
+        # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
+        is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
+        if is_wrong_name and not rejected.asks_for_responses_api:
+            raise _no_model_error(rejected, address.base, address.model, cards) from rejected
+    except EngineError as error:
+        if connection_error is not None:  # the list of models failed too, so the server is down
+            raise connection_error from error
+    return await _unlisted_model(client, address.model, cards, answered_as)
+
+
+async def _unlisted_model(
+    client: ServerClient, name: str, cards: Sequence[Mapping[str, Any]], answered_as: str | None
+) -> ServedModel:
+    card = cards[0] if cards else {"id": name}  # any listed model shows the kind of server
+    if len(cards) == 1 and card.get("owned_by") == LLAMACPP.owned_by:  # it answers any name with its only model
+        model = await _from_card(client, card, cards)
+        if name in model.aliases:
+            return replace(model, name=name)
+        return replace(model, name=name, aliases=frozenset(), answered_as=card["id"])
+    model = await _from_card(client, {key: card[key] for key in _SERVER_KEYS if key in card}, cards=())
+    return replace(model, name=name, aliases=frozenset(), answered_as=answered_as)
 
 
 async def default_sampling(client: ServerClient, address: Address) -> dict[str, float] | None:
@@ -152,15 +159,17 @@ async def _from_card(client: ServerClient, card: Mapping[str, Any], cards: Seque
     name, owner = card["id"], card.get("owned_by")
     kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
     version = None
-    if kind is OLLAMA or (kind is OTHER and name.split("/")[-2:-1] == [owner]):  # Ollama's owner is the namespace
+    owner_is_namespace = name.split("/")[-2:-1] == [owner]  # as in Ollama, where "alice" owns "hf.co/alice/coder"
+    if kind is OLLAMA or (kind is OTHER and owner_is_namespace):
         version = (await client.try_json(f"{client.root}/api/version")).get("version")
         kind = OLLAMA if version is not None or name.startswith(("hf.co/", "huggingface.co/")) else kind
     aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
+    # Cards with the same "root" are names for the same weights.
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
     props = await _get_props(client, name) if kind is LLAMACPP else {}
     template = props.get("chat_template")
-    tokens = {name: str(props.get(name) or "") for name in ("bos_token", "eos_token")}
-    facts = {name: count for name in _WEIGHT_FACTS if (count := count_in(card.get("meta"), name))}
+    tokens = {key: str(props.get(key) or "") for key in ("bos_token", "eos_token")}
+    facts = {key: count for key in _WEIGHT_FACTS if (count := count_in(card.get("meta"), key))}
     is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
     return ServedModel(
         name,

@@ -39,7 +39,9 @@ def _token_counts(usage: JSONObject) -> tuple[int | None, int | None, int | None
         if uncounted > 0 and uncounted == cached:
             return prompt + uncounted, generated, reasoning  # Anthropic's prompt count excludes cached tokens
         if uncounted > 0:  # Gemini and xAI count reasoning only in the total
-            return prompt, total - prompt, reasoning if reasoning or generated is None else uncounted
+            if not reasoning and generated is not None:
+                reasoning = uncounted
+            return prompt, total - prompt, reasoning
     if generated is not None and reasoning is not None and reasoning > generated:
         generated += reasoning  # this service evidently counts reasoning separately
     return prompt, generated, reasoning

@@ -47,7 +47,9 @@ class _PartialCall:
         if parsed is None:
             return None
         objects = [value for value, _ in groupby(filter(None, parsed))]  # without repeats, or `{}` as a placeholder
-        return None if len(objects) > max(1, len(self.names)) else objects or [{}]
+        if len(objects) > max(1, len(self.names)):  # each of several calls would have come with the tool's name
+            return None
+        return objects or [{}]
 
 
 @dataclass(slots=True)
@@ -89,16 +91,17 @@ class CallReader:
         same_index = [call for call in self._calls if index is None or call.index == index]
         if same_id := [call for call in same_index if call_id and call.id == call_id]:
             return same_id[-1]
-        if not same_index:
+        if not same_index:  # a new index starts a new call, unless the server miscounts in the middle of one
             is_only_arguments = self._calls and not (has_name or call_id)
             return self._calls[-1] if is_only_arguments else None
         call = same_index[-1]
         if not has_name:
             return call
-        if index is None:
+        if index is None:  # without indices, each name starts a new call
             return None
         # Gemini gives every call the index 0. But a new id in the middle of a call does not start another one.
-        return None if call_id and call.id and _parse_objects("".join(call.arguments)) else call
+        has_new_id = call_id and call.id
+        return None if has_new_id and _parse_objects("".join(call.arguments)) else call
 
     def finish(self) -> tuple[tuple[ToolCall, ...], str | None]:
         """Returns ``(calls, None)``, or ``((), what is wrong)`` if one of the calls is broken."""
@@ -117,9 +120,11 @@ class CallReader:
 
     def _without_repeats(self) -> Iterator[_PartialCall]:
         """The calls, without the closing chunks that repeat a streamed call under a new id."""
-        for earlier, call in zip([None, *self._calls], self._calls, strict=False):
-            was_streamed = earlier is not None and earlier.index == call.index and len(earlier.arguments) > 1
-            if earlier is None or not was_streamed or call.argument_objects() not in (earlier.argument_objects(), [{}]):
+        yield from self._calls[:1]
+        for earlier, call in pairwise(self._calls):
+            came_in_pieces = earlier.index == call.index and len(earlier.arguments) > 1
+            is_repeat = came_in_pieces and call.argument_objects() in (earlier.argument_objects(), [{}])
+            if not is_repeat:
                 yield call
 
 
