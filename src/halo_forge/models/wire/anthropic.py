@@ -59,15 +59,10 @@ def call_block(call: ToolCall) -> JSONObject:
 
 @dataclass(slots=True)
 class MessageReader:
-    """Assembles one reply from its events, and converts it to the format of OpenAI's chat completions.
+    """Assembles one reply from its events, and converts it to the format of OpenAI's chat completions."""
 
-    Attributes:
-        model: the model's name in the reply.
-        stop_reason: ``None`` until the reply is complete.
-    """
-
-    model: object = None
-    stop_reason: str | None = None
+    model: object = None  # the model's name in the reply
+    stop_reason: str | None = None  # `None` until the reply is complete
     _blocks: dict[object, JSONObject] = field(default_factory=dict)  # by their index
     _usage: JSONObject = field(default_factory=dict)
 

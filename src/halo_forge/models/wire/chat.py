@@ -47,7 +47,8 @@ def thinking_in_echo(echo: JSONObject | None) -> str:
     if plain_text := next((echo[name] for name in _THINKING_TEXT_FIELDS if echo.get(name)), None):
         return str(plain_text)
     blocks = [*echo.get(BLOCKS_KEY, ()), *(block for name in THINKING_BLOCK_FIELDS for block in echo.get(name, ()))]
-    return "".join(str(block.get(_TEXT_KEYS.get(str(block.get("type")))) or "") for block in blocks)
+    texts = (block.get(_TEXT_KEYS.get(str(block.get("type")))) for block in blocks)  # `None` for an encrypted block
+    return "".join(str(text) for text in texts if text)
 
 
 def without_signed_thinking(echo: JSONObject) -> JSONObject:

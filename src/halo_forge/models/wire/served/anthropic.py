@@ -36,7 +36,7 @@ class _Message(RequestObject):
 
 
 class _Tool(RequestObject):
-    KIND = "tool"
+    LABEL = "tool"
     TYPES = ("custom",)
 
     name: str
@@ -146,7 +146,7 @@ def _block_as_deltas(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
     """Split a block into the empty block that starts its stream, and the deltas that fill it."""
     if block["type"] == "tool_use":
         return {**block, "input": {}}, [{"type": "input_json_delta", "partial_json": json.dumps(block["input"])}]
-    keys = [key for key in block if key != "type"]
+    keys = [key for key in block if key != "type"]  # "text", or "thinking" and "signature"
     return {**block, **dict.fromkeys(keys, "")}, [{"type": f"{key}_delta", key: block[key]} for key in keys]
 
 

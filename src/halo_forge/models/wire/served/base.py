@@ -28,19 +28,14 @@ class ContextFull(RequestError):
 
 @dataclass(frozen=True, slots=True)
 class Incoming:
-    """A client's request. Only its first message can be a system message, and thinking is in each `Message.echo`.
-
-    Attributes:
-        unknown: the fields and types in the request that were not understood, and that the model does not get.
-        values: the number of JSON values in the request, as a measure of its size.
-    """
+    """A client's request. Only its first message can be a system message, and thinking is in each `Message.echo`."""
 
     messages: tuple[Message, ...]
     tools: tuple[Tool, ...] = ()
     stop: tuple[str, ...] = ()
     is_streamed: bool = False
-    unknown: tuple[Unknown, ...] = ()
-    values: int = field(default=0, compare=False)
+    unknown: tuple[Unknown, ...] = ()  # the fields and types that were not understood, and that the model does not get
+    values: int = field(default=0, compare=False)  # the number of JSON values in the request, as a measure of its size
 
     @property
     def size(self) -> int:
@@ -69,7 +64,7 @@ class ServedApi(Protocol):
 class Format(RequestObject):
     """The required format of a reply. Chat completions nest the schema inside `json_schema`."""
 
-    KIND = "format"
+    LABEL = "format"
     TYPES = ("text", "json_object", "json_schema")
 
     type: str = "text"
@@ -81,7 +76,7 @@ class Format(RequestObject):
 class ToolChoice(RequestObject):
     """Which tool a reply has to call. Chat completions nest its name inside `function`."""
 
-    KIND = "tool choice"
+    LABEL = "tool choice"
     TYPES = ("auto", "none", "required", "any", "tool", "function", "custom")
 
     type: str = "auto"
@@ -100,13 +95,14 @@ def incoming(
     is_streamed: bool | None,
 ) -> Incoming:
     """Build an `Incoming`. Not every engine can enforce a tool choice or a format, so they become instructions."""
-    choice = ToolChoice(choice) if isinstance(choice, str) else choice or ToolChoice()
+    if not isinstance(choice, ToolChoice):
+        choice = ToolChoice() if choice is None else ToolChoice(type=choice)
     if choice.type not in ToolChoice.TYPES:
-        reader.report(ToolChoice.KIND, choice.type)
+        reader.report(ToolChoice.LABEL, choice.type)
     offered = () if choice.type == "none" else tuple(tools)
     instructions = [_tool_choice_instruction(choice) if offered else "", _format_instruction(form or Format())]
     conversation = with_one_system_message([*messages, *(Message("system", text) for text in instructions)])
-    return Incoming(conversation, offered, tuple(stop), bool(is_streamed), reader.unknown, reader.values)
+    return Incoming(conversation, offered, tuple(stop), bool(is_streamed), reader.unknown, reader.value_count)
 
 
 def _tool_choice_instruction(choice: ToolChoice) -> str:
@@ -146,16 +142,18 @@ def tool_of(name: str, description: str | None, schema: JSONObject | None) -> To
 
 def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
     """Merge leading system messages into one, and turn later ones into user text, as most chat templates require."""
-    groups: list[list[Message]] = []
+    groups: list[list[Message]] = []  # each becomes one message, with the role of its first
     for message in messages:
         if message.role != "system":
             groups.append([message])
         elif not message.content:
             continue
-        elif groups and groups[-1][0].role in ("system", "user"):
+        elif not groups:
+            groups.append([message])
+        elif groups[-1][0].role in ("system", "user"):
             groups[-1].append(message)
-        else:
-            groups.append([replace(message, role="user") if groups else message])
+        else:  # it follows an answer or a tool's result
+            groups.append([replace(message, role="user")])
     if all(group[0].role == "system" for group in groups):
         raise RequestError(400, "the request has no message of the user")
     return tuple(map(join_messages, groups))

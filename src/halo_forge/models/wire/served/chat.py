@@ -23,7 +23,7 @@ class _Function(RequestObject):
 
 
 class _ToolOrCall(RequestObject):
-    KIND = "tool"
+    LABEL = "tool"
     TYPES = ("function",)
 
     function: _Function

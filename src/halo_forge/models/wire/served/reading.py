@@ -52,6 +52,7 @@ MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file
 """The types of content that the model cannot get. Each is replaced by the note `_MEDIA_PLACEHOLDER`."""
 
 _IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
+_EMPTY_VALUES: tuple[object, ...] = (None, False, "", [], {})  # an unknown field with such a value is not reported
 _MEDIA_PLACEHOLDER = {"type": "text", "text": "[A part that is not text was left out.]"}
 _SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")  # a JSON escape such as \ud83d
 _RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
@@ -76,21 +77,16 @@ class Unknown(NamedTuple):
 
 
 class RequestObject(msgspec.Struct):
-    """The base class of the JSON objects in a request. A subclass declares the fields that are read.
+    """The base class of the JSON objects in a request. A subclass declares the fields that are read."""
 
-    Attributes:
-        KIND: its name in a report of an unknown type, such as ``tool``.
-        TYPES: the values of its field ``type`` that are understood; empty if it has no such field.
-    """
-
-    KIND: ClassVar[str] = ""
-    TYPES: ClassVar[tuple[str, ...]] = ()
+    LABEL: ClassVar[str] = ""  # what a report of an unknown type calls the object, such as "tool"
+    TYPES: ClassVar[tuple[str, ...]] = ()  # the known values of its field `type`; empty if that is not checked
 
 
 class ContentPart(RequestObject):
     """A part of a message's content. The results of a tool search are parts with a `tool_name`."""
 
-    KIND = "part"
+    LABEL = "part"
     TYPES: ClassVar[tuple[str, ...]] = ("text", "refusal", "tool_reference", "encrypted_content")
 
     type: str = "text"
@@ -114,15 +110,11 @@ def text_of(content: str | Sequence[ContentPart] | None, separator: str = "\n") 
 
 
 class RequestReader:
-    """Reads one request. Its methods raise `RequestError` if the request is not valid, or is past a limit.
-
-    Attributes:
-        values: how many JSON values it has read.
-    """
+    """Reads one request. Its methods raise `RequestError` if the request is not valid, or is past a limit."""
 
     def __init__(self) -> None:
-        self.values = 0
-        self._unknown: dict[Unknown, None] = {}
+        self.value_count = 0  # JSON values read so far
+        self._unknown: dict[Unknown, None] = {}  # an ordered set
 
     @property
     def unknown(self) -> tuple[Unknown, ...]:
@@ -152,8 +144,8 @@ class RequestReader:
         return parsed if isinstance(parsed, dict) else {"input": raw}
 
     def _parse_json(self, text: bytes) -> Any:
-        self.values += count_values(text, MAX_VALUES)
-        if self.values > MAX_VALUES:
+        self.value_count += count_values(text, MAX_VALUES)
+        if self.value_count > MAX_VALUES:
             raise RequestError(413, f"a request may have {MAX_VALUES:,} JSON values at most")
         too_deep = RequestError(400, f"the request is nested more than {MAX_DEPTH} levels deep")
         try:
@@ -167,37 +159,43 @@ class RequestReader:
     def _filter_known(self, value: Any, shape: type[RequestObject]) -> Any:
         """Recursively remove the fields and the objects that `shape` does not declare, and report unexpected ones."""
         if isinstance(value, list):
-            return [kept for item in value if (kept := self._filter_known(item, shape)) is not None]
+            items = (self._filter_known(item, shape) for item in value)
+            return [item for item in items if item is not None]
         if not isinstance(value, dict):
             return value
-        kind = value.get("type")
-        if shape.TYPES and isinstance(kind, str) and kind not in shape.TYPES:
-            return self._replace_unknown_type(value, kind, shape)
-        fields = _field_classes(shape)
-        for name, field in value.items():
-            if name not in fields and name not in _IGNORED and field not in (None, False, "", [], {}):
+        type_name = value.get("type")
+        if shape.TYPES and isinstance(type_name, str) and type_name not in shape.TYPES:
+            return self._replace_unknown_type(value, type_name, shape)
+        declared = _field_classes(shape)
+        for name, content in value.items():
+            if name not in declared and name not in _IGNORED and content not in _EMPTY_VALUES:
                 self.report("field", name)
-        return {
-            name: field if (field_class := fields[name]) is None else self._filter_known(field, field_class)
-            for name, field in value.items()
-            if name in fields and field is not None
-        }
+        known = {}
+        for name, content in value.items():
+            if name in declared and content is not None:  # for null, the field's default applies
+                nested_shape = declared[name]
+                known[name] = content if nested_shape is None else self._filter_known(content, nested_shape)
+        return known
 
-    def _replace_unknown_type(self, value: JSONObject, kind: str, shape: type[RequestObject]) -> JSONObject | None:
-        is_part = issubclass(shape, ContentPart)
-        if is_part and isinstance(value.get("text"), str):  # such as input_text
-            return {"type": "text", "text": value["text"]}
-        is_expected = kind in MEDIA if is_part else shape.KIND == "tool" and kind.startswith(HOSTED_TOOLS)
-        if not is_expected:
-            self.report(shape.KIND, kind)
-        return _MEDIA_PLACEHOLDER if is_part else None
+    def _replace_unknown_type(self, value: JSONObject, type_name: str, shape: type[RequestObject]) -> JSONObject | None:
+        """A part of a message becomes its text or a placeholder. Any other object is dropped (``None``)."""
+        if issubclass(shape, ContentPart):
+            if isinstance(value.get("text"), str):  # such as input_text
+                return {"type": "text", "text": value["text"]}
+            if type_name not in MEDIA:
+                self.report(shape.LABEL, type_name)
+            return _MEDIA_PLACEHOLDER
+        is_hosted_tool = shape.LABEL == "tool" and type_name.startswith(HOSTED_TOOLS)
+        if not is_hosted_tool:
+            self.report(shape.LABEL, type_name)
+        return None
 
 
 def _decode_json(text: bytes) -> Any:
     """A JSON value that can be sent on and stored: without lone surrogates, and with finite numbers."""
     try:
         return msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except (msgspec.DecodeError, UnicodeDecodeError):  # msgspec refuses NaN, 1e999, lone surrogates and invalid UTF-8
         value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite_float)
     # JavaScript writes a lone surrogate if it cuts a text within an emoji.
     return encodable(value) if _SURROGATE.search(text) else value
@@ -214,6 +212,7 @@ def _field_classes(shape: type[RequestObject]) -> dict[str, type[RequestObject] 
 
 
 def _request_class_in(annotation: Any) -> type[RequestObject] | None:
+    """The first `RequestObject` class in a type, such as `ContentPart` in ``str | list[ContentPart] | None``."""
     if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, RequestObject):
         return annotation
     return next(filter(None, map(_request_class_in, typing.get_args(annotation))), None)

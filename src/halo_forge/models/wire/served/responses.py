@@ -34,7 +34,7 @@ class _Grammar(RequestObject):
 class _Tool(RequestObject):
     """A tool, or a namespace of tools."""
 
-    KIND = "tool"
+    LABEL = "tool"
     TYPES = ("function", "custom", "namespace")
 
     type: str
@@ -46,7 +46,7 @@ class _Tool(RequestObject):
 
 
 class _Item(RequestObject):
-    KIND = "item"
+    LABEL = "item"
     TYPES = ("message", "agent_message", "additional_tools", "reasoning", *_CALL_TYPES, *_RESULT_TYPES)
 
     type: str = "message"
@@ -102,8 +102,8 @@ class ResponsesApi:
             (_convert_tool(name, tool) for name, (_, tool) in self._tools.items()),
             request.tool_choice,
             (request.text or _Text()).format,
-            (),
-            request.stream,
+            stop=(),
+            is_streamed=request.stream,
         )
 
     def _add_tools(self, tools: Iterable[_Tool], namespace: str | None) -> None:
@@ -158,8 +158,7 @@ class ResponsesApi:
 
     def _call_item(self, call: ToolCall) -> JSONObject:
         item = call_item(call)
-        # an unknown tool; the client reports that error to the model
-        if call.name not in self._tools:
+        if call.name not in self._tools:  # the client will tell the model that there is no such tool
             return item
         namespace, tool = self._tools[call.name]
         if tool.type == "custom":
@@ -215,7 +214,7 @@ def _item_events(index: int, item: JSONObject) -> Iterator[JSONObject]:
     yield {"type": "response.output_item.added", "output_index": index, "item": empty}
     if key == "content":
         yield from _part_events({**location, "content_index": 0}, item[key][0])
-    else:
+    else:  # a call, with events such as response.function_call_arguments.delta
         yield {"type": f"response.{item['type']}_{key}.delta", **location, "delta": item[key]}
         yield {"type": f"response.{item['type']}_{key}.done", **location, "name": item["name"], key: item[key]}
     yield {"type": "response.output_item.done", "output_index": index, "item": item}
