@@ -156,6 +156,7 @@ class SamplingSettings:
         all_settings = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
         for name in _NOT_IN_IDENTITY:
             del all_settings[name]
+        # An unset system prompt is recorded as null; leaving it out would change the identity of stored runs.
         used = {key: value for key, value in all_settings.items() if value is not None or key == "system_prompt"}
         # Settings that are left to the server come last, so that they are recorded as `None`.
         return used | solver_settings | dict.fromkeys(self.left_to_server or ())
@@ -329,7 +330,7 @@ _AnyRequest = TypeVar("_AnyRequest", Request, GenerationRequest)
 def split_requests(requests: Iterable[_AnyRequest], size: Callable[[], int]) -> Iterator[_AnyRequest]:
     """Split requests into requests of at most `size` samples. `size` is called for each new request."""
     for request in requests:
-        if request is NOTHING_YET:
+        if request is NOTHING_YET:  # its count is 0, so the loop below would drop it
             yield request
         start = 0
         while start < request.count:

@@ -27,23 +27,16 @@ Progress = ProgressCallback  # alias for the name in earlier releases
 
 @dataclass(frozen=True, slots=True)
 class BuiltInModel:
-    """A weights file on the hub, pinned by revision and hash.
-
-    Attributes:
-        file: the GGUF file.
-        size_bytes, sha256: the size and hash of the downloaded weights, before any conversion.
-        converted_to: the GGUF type (such as ``q8_0``) to convert to, if the repository has only safetensors.
-        fallback: the name of the built-in model to use if this one cannot be downloaded.
-    """
+    """A weights file on the hub, pinned by revision and hash."""
 
     name: str
     repository: str
     revision: str
-    file: str
-    size_bytes: int
+    file: str  # the GGUF file
+    size_bytes: int  # size and hash are those of the downloaded weights, before any conversion
     sha256: str
-    converted_to: str | None = None
-    fallback: str | None = None
+    converted_to: str | None = None  # the GGUF type to convert to, such as q8_0, if the repository has only safetensors
+    fallback: str | None = None  # the name of the built-in model to use if this one cannot be downloaded
 
 
 MODELS: Mapping[str, BuiltInModel] = {
@@ -76,8 +69,9 @@ def cache_directory() -> Path:
 def cached(model: BuiltInModel) -> Path | None:
     """The weights file if it is in the cache. Only its size is checked here; `keep` checked its hash."""
     path = cache_directory() / model.file
+    is_converted = model.converted_to is not None  # then `size_bytes` is not the size of this file
     try:
-        return path if path.stat().st_size == model.size_bytes or model.converted_to is not None else None
+        return path if path.stat().st_size == model.size_bytes or is_converted else None
     except OSError:
         return None
 

@@ -67,7 +67,7 @@ class ChatTemplate:
     def _render(self, messages: list[JSONObject], variables: JSONObject) -> str | None:
         try:
             return str(self._compiled.render(messages=messages, tools=None, documents=None, **self._tokens | variables))
-        except Exception:
+        except Exception:  # a template may raise anything
             return None
 
     @cached_property

@@ -127,6 +127,7 @@ def _load_model_and_tokenizer(gguf: Path, isolated: Path) -> tuple[Any, Any]:
     ends = PromptTokenizer(tokenizer, {int(i) for i in end_ids}, SamplingSettings(), model.name_or_path).eos_token_ids
     model.generation_config = transformers.GenerationConfig(
         bos_token_id=tokenizer.bos_token_id,
+        # the tokenizer's own EOS comes first
         eos_token_id=sorted(ends, key=lambda token: (token != tokenizer.eos_token_id, token)),
         pad_token_id=tokenizer.pad_token_id,
     )

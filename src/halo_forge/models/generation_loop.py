@@ -148,7 +148,7 @@ class _GenerationLoop:
     _requests: Iterator[Request]
     _cancel: threading.Event
     _waiting: deque[Request] = field(default_factory=deque)  # taken from the requests, but not in a slot
-    # the latest prompt, its tokens, and the result of `prefill`
+    # the latest prompt, its tokens, and the result of `prefill` (`None` if the prompt does not fit the context)
     _latest_prompt: tuple[Prompt, list[int], Any] | None = None
     _slots: Slots | None = None
     _running: list[_Sequence] = field(default_factory=list)  # sequence i is in slot i
@@ -161,7 +161,8 @@ class _GenerationLoop:
                 if self._running:
                     self._step()
             except (RuntimeError, MemoryError) as error:
-                if not isinstance(error, MemoryError) and not any(text in str(error) for text in _OUT_OF_MEMORY):
+                is_out_of_memory = isinstance(error, MemoryError) or any(text in str(error) for text in _OUT_OF_MEMORY)
+                if not is_out_of_memory:
                     raise
                 self._halve_slots(error)
             if not (self._running or self._finished or self._waiting):
@@ -189,8 +190,8 @@ class _GenerationLoop:
             except TemplateRefused as error:
                 self._finished += refused_by_template(request, error)
                 return
-            fits = len(tokens) < context
-            self._latest_prompt = prompt, tokens, self._decoder.prefill(tokens) if fits else None
+            prefilled = self._decoder.prefill(tokens) if len(tokens) < context else None
+            self._latest_prompt = prompt, tokens, prefilled
         _, tokens, prefilled = self._latest_prompt
         if prefilled is None:
             self._finished.append(self._tokenizer.to_reply(request, tokens, (), "", FinishReason.CONTEXT))

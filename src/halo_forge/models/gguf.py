@@ -204,14 +204,15 @@ class _Parser:
         if (version := self._value(_UINT32)) not in (2, 3):
             raise ValueError(f"version {version}")
         tensor_count, value_count = self._numbers(_UINT64, 2)
+        # Each entry is a key, the type of its value, and the value.
         values = {self._value(_STRING): self._value(self._value(_UINT32)) for _ in range(value_count)}
         tensors = {self._value(_STRING): self._tensor() for _ in range(tensor_count)}
         alignment = values.get("general.alignment") or _DEFAULT_ALIGNMENT
         return _FileHeader(path, values, tensors, math.ceil(self._file.tell() / alignment) * alignment)
 
     def _tensor(self) -> _Tensor:
-        shape = self._numbers(_UINT64, self._value(_UINT32))
-        return _Tensor(shape or (1,), self._value(_UINT32), self._value(_UINT64))
+        shape = self._numbers(_UINT64, count=self._value(_UINT32))
+        return _Tensor(shape or (1,), ggml_type=self._value(_UINT32), offset=self._value(_UINT64))
 
     def _value(self, kind: int) -> Any:
         if kind == _STRING:

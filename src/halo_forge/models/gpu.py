@@ -32,19 +32,13 @@ class Vendor(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class MachineGpu:
-    """A GPU whose device files this process sees.
-
-    Attributes:
-        target: AMD's name for its architecture, such as `STRIX_HALO`.
-        cuda: the newest version of CUDA that NVIDIA's driver supports.
-        obstacle: why this user cannot use the GPU through ROCm, and how to fix that.
-    """
+    """A GPU whose device files this process sees."""
 
     vendor: Vendor
     product: str | None = None
-    target: str | None = None
-    cuda: tuple[int, int] | None = None
-    obstacle: str | None = None
+    target: str | None = None  # AMD's name for its architecture, such as `STRIX_HALO`
+    cuda: tuple[int, int] | None = None  # the newest version of CUDA that NVIDIA's driver supports
+    obstacle: str | None = None  # why this user cannot use the GPU through ROCm, and how to fix that
 
     def __str__(self) -> str:
         name = self.product or f"an {self.vendor} GPU"
@@ -103,19 +97,13 @@ def _text(path: Path) -> str:
 
 @dataclass(frozen=True, slots=True)
 class TorchStatus:
-    """Whether the installed torch can use the machine's GPU.
-
-    Attributes:
-        cuda, rocm: the CUDA or ROCm version that torch was built for.
-        gpu: the name of the GPU, if a test computation on it has worked.
-        reason: torch's error message, if that test has failed.
-    """
+    """Whether the installed torch can use the machine's GPU."""
 
     version: str | None = None
-    cuda: str | None = None
-    rocm: str | None = None
-    gpu: str | None = None
-    reason: str | None = None
+    cuda: str | None = None  # the CUDA version that torch was built for
+    rocm: str | None = None  # the same for ROCm
+    gpu: str | None = None  # the name of the GPU, if a test computation on it has worked
+    reason: str | None = None  # torch's error message, if that test has failed
 
 
 def try_torch() -> TorchStatus:

@@ -75,7 +75,7 @@ def torch_remedy(gpu: MachineGpu, torch: TorchStatus) -> str | None:
         return "update NVIDIA's driver to 580 or newer (CUDA 13)"
     if gpu.vendor is Vendor.AMD:
         is_wrong_build = torch.rocm is None
-    else:
+    else:  # a build without CUDA, or for a newer major version than the driver supports
         is_wrong_build = torch.cuda is None or (gpu.cuda is not None and int(torch.cuda.split(".")[0]) > gpu.cuda[0])
     steps = []
     if is_wrong_build:

@@ -146,7 +146,7 @@ def find_gguf(model: HubGGUF) -> GGUFDownload:
         listing = _list_remote_files(model.repository)
     except ModelError:
         for listing in _cached_listings(model.repository):
-            with suppress(ModelError):
+            with suppress(ModelError):  # this commit has no such model
                 return download_from(*listing)
         raise
     return download_from(*listing)

@@ -40,18 +40,12 @@ MAX_UNTRAINED_DISTANCE = 0.1
 
 @dataclass(frozen=True, slots=True)
 class PromptChoice:
-    """How a model is prompted. An engine declares it in its optional attribute ``prompt_choice``.
-
-    Attributes:
-        reason: completes "chat prompts, because …".
-        thinking: whether the chat template's switch for thinking is on; ``None`` if it has none, or that is not known.
-        warning: why these prompts may not suit the model, with a remedy.
-    """
+    """How a model is prompted. An engine declares it in its optional attribute ``prompt_choice``."""
 
     style: PromptStyle
-    reason: str
-    thinking: bool | None = None
-    warning: str | None = None
+    reason: str  # completes "chat prompts, because …"
+    thinking: bool | None = None  # whether the template's switch for thinking is on; `None` if absent or unknown
+    warning: str | None = None  # why these prompts may not suit the model, with a remedy
 
 
 WITH_TEMPLATE = PromptChoice(PromptStyle.CHAT, "the model has a chat template")
@@ -66,7 +60,7 @@ def prompt_choice(engine: object) -> PromptChoice | None:
 def choose(
     settings: SamplingSettings, by_template: PromptChoice, evidence: Callable[[], PromptChoice] | None = None
 ) -> PromptChoice:
-    """The prompts for a model. The user's choice comes first.
+    """The prompts for a model. Fill-in-the-middle and the user's choice come first, then `evidence`, then the template.
 
     Args:
         by_template: chat if the model has a template, and otherwise completion. Other harnesses use this rule.
@@ -87,6 +81,7 @@ def choose(
     detected = evidence()
     if detected.style is style:
         return by_template
+    # It is a base model with a chat template. Some settings give it chat prompts anyway, with a warning.
     if (option := prompting.option_for_chat(settings)) is not None:
         reason, advice = f"{option} needs them", "a chat model would do better"
     elif protocol is not None or settings.uses_prompt_revision_1:
@@ -109,9 +104,8 @@ def gguf_evidence(path: Path, header: gguf.GGUFHeader, template: ChatTemplate) -
     if (recorded := choice_from_metadata(header.values)) is not None:
         return recorded
     answer_end = template.text_after_answer()
-    turn_end = max(
-        (text for text in header.special_tokens if text and answer_end.startswith(text)), key=len, default=None
-    )
+    candidates = (text for text in header.special_tokens if text and answer_end.startswith(text))
+    turn_end = max(candidates, key=len, default=None)  # such as <|im_end|>
     if turn_end is None or turn_end in header.end_tokens:
         return WITH_TEMPLATE
     tokens = _compared_tokens(header.special_tokens[turn_end], header.special_tokens.values())
@@ -119,20 +113,20 @@ def gguf_evidence(path: Path, header: gguf.GGUFHeader, template: ChatTemplate) -
 
 
 def directory_evidence(
-    weights: Checkpoint, unnamed_end: tuple[int, str] | None, special: Iterable[int]
+    weights: Checkpoint, undeclared_end: tuple[int, str] | None, special: Iterable[int]
 ) -> PromptChoice:
     """The prompts that suit a model's directory that has a chat template.
 
     Args:
-        unnamed_end: the id and the text of the template's end-of-turn token, unless it is declared as EOS.
+        undeclared_end: the id and the text of the template's end-of-turn token, unless it is declared as EOS.
         special: the ids of the tokenizer's special tokens.
     """
     if (recorded := trained_style(weights)) is not None:
         return _trained_choice(recorded)
     is_fine_tuned = bool(weights.adapters) or any((weights.base / name).is_file() for name in _TRAINER_FILES)
-    if unnamed_end is None or is_fine_tuned:
+    if undeclared_end is None or is_fine_tuned:
         return WITH_TEMPLATE
-    token, text = unnamed_end
+    token, text = undeclared_end
     return _choose_by_weights(text, _output_rows(weights.base, _compared_tokens(token, special)))
 
 
@@ -201,5 +195,6 @@ def _output_rows(directory: Path, tokens: Sequence[int]) -> NDArray[Any] | None:
         rows = layer.mmap_bytes().view(_NUMPY_DTYPES[layer.dtype]).reshape(layer.shape)[list(tokens)]
     except (OSError, ValueError, IndexError):  # loading the model will say what is wrong with the files
         return None
+    # A bfloat16 is the upper 16 bits of a float32.
     as_floats = (rows.astype(np.uint32) << 16).view(np.float32) if layer.dtype == "BF16" else rows
     return np.asarray(as_floats, dtype=np.float32)

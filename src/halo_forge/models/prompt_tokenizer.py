@@ -36,32 +36,27 @@ class PromptTokenizer:
     ) -> None:
         """Determine the prompt style and the tokens that end an answer.
 
-        Args:
-            weights: used to detect a base model that ships a chat template. Without them, it counts as a chat model.
-
-        Attributes:
-            eos_token_ids: ids that end an answer.
-            eos_token_id: the id that ends an answer in training data; ``None`` if there is none.
+        `weights` are used to detect a base model that ships a chat template. Without them, it counts as a chat model.
         """
         self._tokenizer = tokenizer
         self.settings = settings
         # Mistral's own tokenizer writes prompts without a template. Nothing in its file tells a base model from others.
         self._is_mistral = type(tokenizer).__name__ == "MistralCommonBackend"
-        can_chat = self._is_mistral or bool(tokenizer.chat_template)
-        self.can_chat = can_chat
+        self.can_chat = can_chat = self._is_mistral or bool(tokenizer.chat_template)
         tokenizer_eos = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
         turn_end = self._turn_end_ids() if can_chat else set()
-        evidence = partial(self._detect_style, weights, turn_end - eos_token_ids - tokenizer_eos)
+        undeclared_ends = turn_end - eos_token_ids - tokenizer_eos  # a hint that this may be a base model
+        evidence = partial(self._detect_style, weights, undeclared_ends)
         self._choice = choose(settings, WITH_TEMPLATE if can_chat else WITHOUT_TEMPLATE, evidence)
         self.style = self._choice.style
         if self.style is PromptStyle.CHAT and not can_chat:
             raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
         self.eos_token_ids = frozenset(eos_token_ids | tokenizer_eos | turn_end | self._fim_end_tokens())
         preferred_ids = turn_end if self.style is PromptStyle.CHAT else tokenizer_eos
-        self.eos_token_id = min(preferred_ids or self.eos_token_ids, default=None)
+        self.eos_token_id = min(preferred_ids or self.eos_token_ids, default=None)  # ends an answer in training data
         special = _special_tokens(tokenizer)
         tag_ids = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
-        # `None` lets the tokenizer drop all special tokens
+        # Decoding drops the special tokens except for thinking tags. `None` lets the tokenizer drop all of them.
         self._dropped_ids = special.keys() - tag_ids if tag_ids else None
         prompting.check_thinking_options(settings, self._render_with, model_name)
 
@@ -73,11 +68,11 @@ class PromptTokenizer:
         ends = fim.end_tokens(self.settings.fim_template)
         return {token for token, text in _special_tokens(self._tokenizer).items() if text.lstrip("\u2581") in ends}
 
-    def _detect_style(self, weights: Checkpoint | None, unnamed_ends: set[int]) -> PromptChoice:
+    def _detect_style(self, weights: Checkpoint | None, undeclared_ends: set[int]) -> PromptChoice:
         if weights is None or self._is_mistral:
             return WITH_TEMPLATE
-        unnamed_end = next(((token, self.token_text(token)) for token in unnamed_ends), None)
-        return directory_evidence(weights, unnamed_end, self._tokenizer.added_tokens_decoder)
+        undeclared_end = next(((token, self.token_text(token)) for token in undeclared_ends), None)
+        return directory_evidence(weights, undeclared_end, self._tokenizer.added_tokens_decoder)
 
     @property
     def prompt_choice(self) -> PromptChoice:
@@ -190,7 +185,7 @@ class PromptTokenizer:
         if ids:
             return ids
         bos = self._tokenizer.bos_token_id
-        return [min(self.eos_token_ids, default=0) if bos is None else bos]
+        return [min(self.eos_token_ids, default=0) if bos is None else bos]  # a model needs at least one token
 
     def encode_answer(self, text: str) -> list[int]:
         """The tokens of a text, without the special tokens that a tokenizer adds around it."""
@@ -228,6 +223,7 @@ class PromptTokenizer:
 
     def decode(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode the tokens of `answer`, dropping special tokens except for thinking tags such as ``<think>``."""
+        # Decode it after the end of the prompt, because many tokenizers drop a space at the start of a text.
         context_ids = list(prompt[-_DECODE_CONTEXT:])
         context_text, full_text = self._decode_ids(context_ids), self._decode_ids([*context_ids, *answer])
         return full_text.removeprefix(context_text) if full_text.startswith(context_text) else self._decode_ids(answer)
@@ -264,7 +260,8 @@ class PromptTokenizer:
         if marks is thinking.HARMONY:  # gpt-oss has no switch, and always thinks
             return marks
         thinking_off = arguments | SamplingSettings(thinking=False).template_arguments
-        return marks if self._render_with(question, thinking_off, "a question") != prompt else None
+        is_switched_on = self._render_with(question, thinking_off, "a question") != prompt
+        return marks if is_switched_on else None
 
     def whole_text(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode `answer`, and prepend the opening thinking tag if the chat template ended the prompt with one."""
@@ -351,7 +348,6 @@ def _special_tokens(tokenizer: Any) -> dict[int, str]:
     """The tokens that ``skip_special_tokens`` drops, by id."""
     special_ids = list(tokenizer.all_special_ids)
     added = getattr(tokenizer, "added_tokens_decoder", None)  # Mistral's own tokenizer has none
-    special = (
-        {token_id: str(token) for token_id, token in added.items() if token.special} if isinstance(added, dict) else {}
-    )
+    added_tokens = added.items() if isinstance(added, dict) else ()
+    special = {token_id: str(token) for token_id, token in added_tokens if token.special}
     return special | dict(zip(special_ids, tokenizer.convert_ids_to_tokens(special_ids), strict=True))

@@ -55,16 +55,16 @@ def check_thinking_options(
     if not settings.template_arguments:
         return
 
-    def prompt(given: SamplingSettings) -> str:
+    def render_question(given: SamplingSettings) -> str:
         return render([{"role": "user", "content": "?"}], given.template_arguments, "--thinking or --reasoning-effort")
 
     def render_with(**changes: Any) -> str | None:
         try:
-            return prompt(replace(settings, **changes))
+            return render_question(replace(settings, **changes))
         except ModelError:  # an error proves that the template reads the variable
             return None
 
-    actual = prompt(settings)
+    actual = render_question(settings)  # an option is ignored if another value gives the same prompt
     if settings.thinking is not None and render_with(thinking=not settings.thinking) == actual:
         has_levels = render_with(reasoning_effort="high") != render_with(reasoning_effort="none")
         advice = "give --reasoning-effort instead" if has_levels else "leave the option out"
@@ -73,7 +73,8 @@ def check_thinking_options(
     if effort is not None and render_with(reasoning_effort="unknown") == actual:
         # A template may map every unknown value to one of its levels. The prompt then contains that level's name.
         levels = [level for level in REASONING_EFFORTS if render_with(reasoning_effort=level) not in (actual, None)]
-        if not (levels and effort in actual.lower()):
+        is_default_level = levels and effort in actual.lower()
+        if not is_default_level:
             advice = f"give {' or '.join(levels)}, or leave the option out" if levels else "leave the option out"
             raise ModelError(f"--reasoning-effort {effort}: the chat template of {model} ignores it; {advice}")
 
@@ -119,7 +120,7 @@ def think_tokens(pieces: Sequence[str], n_tokens: int) -> int | None:
     piece. The token that ends an answer has no piece.
     """
     thinking_chars = thinking.answer_start("".join(pieces))
-    if thinking_chars is None:
+    if thinking_chars is None:  # the thinking never ended
         return n_tokens
     if thinking_chars and len(pieces) not in (n_tokens, n_tokens - 1):
         return None

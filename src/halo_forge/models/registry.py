@@ -208,12 +208,11 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
         source = _local_or_hub_model(model)
     if engine == AUTO:
         return _choose_gguf_engine(source) if source.engine in GGUF_ENGINES else source
-    compatible_engines = next(
-        (group for group in (GGUF_ENGINES, _CHECKPOINT_ENGINES) if source.engine in group), (source.engine,)
-    )
+    read_same_files = any(engine in group and source.engine in group for group in (GGUF_ENGINES, _CHECKPOINT_ENGINES))
+    is_plugin = engine not in ENGINES
     if engine in GGUF_ENGINES and source.hub_id is not None:
         raise ModelError(f"engine {engine} needs a GGUF file; name its type, as in {source.hub_id}:Q4_K_M")
-    if engine not in compatible_engines and engine in ENGINES:
+    if not (engine == source.engine or read_same_files or is_plugin):
         raise ModelError(f"engine {engine} cannot run '{model}'; leave --engine out to get {source.engine}")
     return replace(source, engine=engine, otherwise=None, why="")
 
@@ -221,7 +220,8 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
 def with_gguf_file(source: ModelSource, path: Path) -> ModelSource:
     """`source` with its downloaded GGUF file. The file's size may change the engine, unless the user chose that."""
     source = replace(source, path=path)
-    return _choose_gguf_engine(source) if source.why and source.engine == "llamacpp" else source
+    is_auto_choice = bool(source.why)
+    return _choose_gguf_engine(source) if is_auto_choice and source.engine == "llamacpp" else source
 
 
 def check_request(request: EngineRequest) -> None:
@@ -273,9 +273,8 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
         sampler = _open_built_in_engine(request)
     except EngineUnfit as unfit:
         sampler = _open_built_in_engine(with_fallback(request, unfit))
-    if (
-        warning := unused_gpu_warning(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)
-    ) is not None:
+    can_use_gpu = _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu
+    if (warning := unused_gpu_warning(sampler, can_use_gpu)) is not None:
         _log.warning("%s", warning)
     return sampler
 
@@ -283,7 +282,7 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
 def fallback(request: EngineRequest) -> EngineRequest | None:
     """The same request for the second choice of ``--engine auto``; ``None`` if there is none."""
     source = request.source
-    has_own_options = request.options and source.engine not in GGUF_ENGINES
+    has_own_options = request.options and source.engine not in GGUF_ENGINES  # the GGUF engines share theirs
     if source.otherwise is None or has_own_options:
         return None
     return replace(request, source=replace(source, engine=source.otherwise, otherwise=None))
@@ -434,7 +433,7 @@ def _unknown_model_message(model: str, path: Path) -> str:
     if os.path.isdir(path.parent):
         candidates += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]
     problem = "there is no file" if path.suffix == ".gguf" else "unknown model"
-    if path.suffix != ".gguf" and os.sep in model and "://" not in model:
+    if path.suffix != ".gguf" and os.sep in model and "://" not in model:  # such as models/tuned
         return f"there is no model directory '{model[:_MAX_SHOWN]}'{did_you_mean(model, candidates)}; check the path"
     return f"{problem} '{model[:_MAX_SHOWN]}'{did_you_mean(model, candidates)}; give {valid_forms}"
 

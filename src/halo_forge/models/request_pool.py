@@ -70,8 +70,9 @@ class RequestPool(ABC):
     def _start_next(self) -> bool:  # returns whether a request was started
         if self._in_prefill or not self._free_slots:
             return False
-        request = ready_request(self._requests) if self._next_request is None else self._next_request
-        self._next_request = request
+        if self._next_request is None:
+            self._next_request = ready_request(self._requests)
+        request = self._next_request
         if request is None or request.count > self._free_slots:
             return False
         self._next_request = None

@@ -70,7 +70,8 @@ class ScriptedSampler:
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
         for request in requests:
             for index in range(request.first_index, request.first_index + request.count):
-                if cancel.wait(self._delay_s) if self._delay_s else cancel.is_set():
+                is_cancelled = cancel.wait(self._delay_s) if self._delay_s else cancel.is_set()
+                if is_cancelled:
                     return
                 yield self._cut_after_code(request.problem, self._sample(request.problem, index))
 
@@ -89,7 +90,8 @@ class ScriptedSampler:
         form = sample_form(problem, self._style, self._settings)
         if self._script is not None:
             return Sample(problem.id, index, self._script(problem, index, seed), form, FinishReason.STOP, seed=seed)
-        latest_first = ((problem.id, number) for number in range(len(problem.history) + 1, 0, -1))
+        current_try = len(problem.history) + 1
+        latest_first = ((problem.id, number) for number in range(current_try, 0, -1))
         lines = next((self._lines[key] for key in latest_first if key in self._lines), None)
         if lines is None:
             raise EngineError(f"the script has no answer for problem '{problem.id}'; add one and start over (--fresh)")

@@ -79,6 +79,8 @@ def _draw(scores: Any, log_normalizer: Any, settings: SamplingSettings, draws: A
         cutoffs.append(torch.where(kept_count < count, kept_count - 1, count))
     if cutoffs:
         last_kept = torch.stack(cutoffs).amin(0)
+        # Scaling each random number to the probability of the kept tokens is the same as renormalising them.
         draws = draws * cumulative.gather(-1, last_kept.clamp(max=count - 1)[:, None])[:, 0]
     index = (cumulative <= draws[:, None]).sum(-1)
-    return top_ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], (last_kept if cutoffs else index) >= count
+    needs_more = (last_kept if cutoffs else index) >= count
+    return top_ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], needs_more

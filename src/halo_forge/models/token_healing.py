@@ -38,6 +38,7 @@ def heal_prompt(prompt: Prompt, *, joins: bool) -> Prompt:
     """The completion prompt to send. `joins` is the result of `joins_indentation` for the model."""
     if not prompt.ends_before_code or (depends_on_tokenizer(prompt) and not joins):
         return prompt
+    # After a line break, all trailing white space is removed; otherwise only the last character.
     text = prompt.text.rstrip() if depends_on_tokenizer(prompt) else prompt.text[:-1]
     # A stop sequence inside the removed white space would end the answer too early. `restore_reply` applies it later.
     whitespace = prompt.text[len(text) :] + _INDENTATION

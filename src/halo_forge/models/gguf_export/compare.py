@@ -39,17 +39,11 @@ CONVERSATIONS = {
 
 @dataclass(frozen=True, slots=True)
 class PromptComparison:
-    """How a GGUF file differs from its model.
+    """How a GGUF file differs from its model."""
 
-    Attributes:
-        differences: a sentence for each difference that makes the file write other answers.
-        remarks: a sentence for each difference that rarely matters.
-        added_text: the text of the token that llama.cpp puts before every prompt; empty if it adds none.
-    """
-
-    differences: tuple[str, ...]
-    remarks: tuple[str, ...]
-    added_text: str
+    differences: tuple[str, ...]  # a sentence for each difference that makes the file write other answers
+    remarks: tuple[str, ...]  # a sentence for each difference that rarely matters
+    added_text: str  # the text of the token that llama.cpp puts before every prompt; empty if it adds none
 
 
 def accepted_conversations(model: PromptTokenizer) -> Iterator[tuple[str, Prompt]]:
@@ -80,8 +74,9 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
         for token in sorted(model.eos_token_ids):
             if not _stops_at_token(server, token):
                 message = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
-                (differences if token == model.eos_token_id else remarks).append(message)
-        added_tokens = server.prompt_tokens("x")[: -len(server.tokenize("x"))]
+                is_usual_end = token == model.eos_token_id
+                (differences if is_usual_end else remarks).append(message)
+        added_tokens = server.prompt_tokens("x")[: -len(server.tokenize("x"))]  # what precedes the tokens of "x"
     return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added_tokens)))
 
 
@@ -91,9 +86,8 @@ def _prompt_difference(
     if model.style is not PromptStyle.CHAT:
         if has_template and not model.can_chat:
             return "the file has one, and the model has none"
-        return _token_difference(
-            model, model.encode_text("def f():"), server.prompt_tokens("def f():"), server, "a text"
-        )
+        text = "def f():"
+        return _token_difference(model, model.encode_text(text), server.prompt_tokens(text), server, "a text")
     if not has_template:
         return "the model has one, and the file has none"
     for name, prompt in accepted_conversations(model):
@@ -101,9 +95,8 @@ def _prompt_difference(
             text = server.render(prompt.message_dicts(), variables, name)
         except ModelError as error:
             return f"in the file, {error}"
-        if (
-            found := _token_difference(model, model.encode(prompt), server.prompt_tokens(text), server, name)
-        ) is not None:
+        found = _token_difference(model, model.encode(prompt), server.prompt_tokens(text), server, name)
+        if found is not None:
             return found
     return None
 

@@ -40,18 +40,16 @@ def write_gguf(
 ) -> None:
     """Write the file `target` atomically. `stage` is called with the name of each step, to show progress.
 
-    Args:
-        tokenizer_from: the GGUF file that the model was trained from, if any.
-
-    Raises:
-        ModelError: the model cannot be converted, a program is missing, or the disk is too small.
+    `tokenizer_from` is the GGUF file that the model was trained from, if any. Raises `ModelError` if the model cannot
+    be converted, a program is missing, or the disk is too small.
     """
     from halo_forge.models.transformers.load import quantization_of, read_config, stored_dtype_name
 
     config = read_config(weights)
     is_merged = not weights.adapters and quantization_of(config) is None and any(weights.base.glob("*.safetensors"))
     quantizes = needs_quantizer(quantization, imatrix)
-    copies = 1 + (not is_merged) + quantizes / 2  # the converted file, the merged weights, and the quantised file
+    # The disk has to hold the converted file, the merged weights, and a quantised file of about half the size.
+    copies = 1 + (0 if is_merged else 1) + (0.5 if quantizes else 0)
     _check_disk_space(target.parent, weight_bytes(weights.base) * copies)
     dtype = stored_dtype_name(config)
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
@@ -106,8 +104,8 @@ def _mtp_options(directory: Path, config: Any) -> list[str]:
         return []
     layer_count = lm_config.num_hidden_layers
     names = tensor_shapes(weight_files(directory))
-    # GLM appends them as layers
-    has_mtp = any("mtp." in name or f"model.layers.{layer_count}." in name for name in names)
+    extra_layer = f"model.layers.{layer_count}."  # GLM stores them as layers after the last regular one
+    has_mtp = any("mtp." in name or extra_layer in name for name in names)
     return [] if has_mtp else [NO_PREDICTION_LAYERS]
 
 
@@ -123,9 +121,9 @@ def _check_output_layer(directory: Path, file: Path, model: Path) -> None:
     """For some architectures, llama.cpp's converter drops the output layer without looking at it."""
     import gguf
 
-    if has_own_output_layer(directory) and all(
-        tensor.name != "output.weight" for tensor in gguf.GGUFReader(file).tensors
-    ):
+    if not has_own_output_layer(directory):
+        return
+    if all(tensor.name != "output.weight" for tensor in gguf.GGUFReader(file).tensors):
         raise ModelError(
             f"{model} has an output layer that differs from its embeddings, and llama.cpp's converter drops it for "
             "this architecture; train the two tied, or leave lm_head out of the adapter"

@@ -35,11 +35,9 @@ def go_template(model: PromptTokenizer, added_text: str) -> str | None:
     if model.style is not PromptStyle.CHAT:
         return "{{ .Prompt }}"
     separators = _separators(model)
-    if any(
-        _render_like_go(separators, prompt.messages) != model.render(prompt)
-        for _, prompt in accepted_conversations(model)
-    ):
-        return None
+    for _, prompt in accepted_conversations(model):
+        if _render_like_go(separators, prompt.messages) != model.render(prompt):
+            return None
     # Each line is like: {{- if and (eq $last "user") (eq .Role "assistant") }}{{ "<|im_end|>…" }}{{ end }}
     separator_lines, last_line = [], ""
     for (previous, following), text in separators.items():
@@ -64,7 +62,8 @@ def _separators(model: PromptTokenizer) -> Separators:
         except ModelError:  # some templates refuse a system message
             continue
         for before, message in zip((_BOUNDARY, *roles), messages, strict=False):
-            separators[before, message.role], _, rest = rest.partition(message.content)
+            separator, _, rest = rest.partition(message.content)
+            separators[before, message.role] = separator
         separators[roles[-1], _BOUNDARY] = rest
     return separators
 

@@ -42,18 +42,12 @@ class NeedsConverter(ModelError):
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """The parts of a tokenizer that are written to a GGUF file.
+    """The parts of a tokenizer that are written to a GGUF file."""
 
-    Attributes:
-        definition: the parsed content of ``tokenizer.json``.
-        special: the ids of its special tokens, by their names in `_SPECIAL`, or ``eot``.
-        chat_template: one template, or several with the keys ``name`` and ``template``.
-    """
-
-    definition: dict[str, Any]
-    special: Mapping[str, int]
+    definition: dict[str, Any]  # the parsed content of tokenizer.json
+    special: Mapping[str, int]  # the ids of its special tokens, by their names in `_SPECIAL`, or "eot"
     adds_bos: bool
-    chat_template: str | list[dict[str, str]] | None
+    chat_template: str | list[dict[str, str]] | None  # one template, or several with the keys "name" and "template"
 
     @classmethod
     def of(cls, tokenizer: Any, turn_end: int | None = None) -> Vocabulary:

@@ -146,7 +146,7 @@ def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], ggml_type: 
     import gguf
 
     numpy_dtype: Any = {"F32": np.float32, "F16": np.float16}.get(ggml_type.name, np.uint8)
-    if numpy_dtype is np.uint8:
+    if numpy_dtype is np.uint8:  # numpy lacks the type, so the tensor is described as raw bytes
         shape = gguf.quants.quant_shape_to_byte_shape(shape, ggml_type)
     size = int(np.prod(shape)) * np.dtype(numpy_dtype).itemsize
     writer.add_tensor_info(name, shape, np.dtype(numpy_dtype), size, raw_dtype=ggml_type)
@@ -252,8 +252,10 @@ def _list_tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]
             if len(source.shape) == 1:
                 ggml_type = gguf.GGMLQuantizationType.F32
             tensors.append(_Tensor(name, ggml_type, file, key, source, heads if config.model_type == "llama" else 0))
-    if not tensors or not (config.tie_word_embeddings or any(tensor.key == _OUTPUT_WEIGHT for tensor in tensors)):
-        raise ModelError(f"{directory} has no {_OUTPUT_WEIGHT if tensors else 'safetensors'}; copy the whole directory")
+    if not tensors:
+        raise ModelError(f"{directory} has no safetensors; copy the whole directory")
+    if not config.tie_word_embeddings and all(tensor.key != _OUTPUT_WEIGHT for tensor in tensors):
+        raise ModelError(f"{directory} has no {_OUTPUT_WEIGHT}; copy the whole directory")
     return tensors
 
 

@@ -53,8 +53,10 @@ def usable_gpu_bytes(gpus: Sequence[Gpu]) -> int:
 
 def placement(gpus: Sequence[Gpu], gpu_layers: int | None, layers: int | None) -> Placement:
     """The `Placement` of a model for which llama.cpp had these GPUs."""
-    if not gpus or gpu_layers == 0:
-        return Placement("CPU", 0, layers) if gpus else Placement()
+    if not gpus:
+        return Placement()
+    if gpu_layers == 0:
+        return Placement("CPU", gpu_layers, layers)
     names = (f"{gpu.name} ({gpu.product})" if gpu.product else gpu.name for gpu in gpus)
     return Placement(" and ".join(names), gpu_layers, layers)
 
@@ -156,20 +158,14 @@ class RunningModel(ABC):
 
 @dataclass(frozen=True, slots=True)
 class Build:
-    """A build of llama.cpp.
+    """A build of llama.cpp."""
 
-    Attributes:
-        engine: the name of the engine that uses it.
-        program: the build's name, which precedes `version` in the reported engine version.
-        is_pinned: whether this is the bundled build, which is known to support the newest request fields.
-    """
-
-    engine: str
-    program: str
+    engine: str  # the name of the engine that uses it
+    program: str  # the build's name, which precedes `version` in the reported engine version
     version: str
     gpus: tuple[Gpu, ...]
     load: Loader
-    is_pinned: bool
+    is_pinned: bool  # whether this is the bundled build, which is known to support the newest request fields
 
 
 class Loader(Protocol):

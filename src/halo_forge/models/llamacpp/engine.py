@@ -104,7 +104,7 @@ class LlamaCppEngine:
         self._special_tokens = header.special_tokens
         self._options = options = LlamaOptions() if options is None else options
         self._template = options.template or header.chat_template or ""
-        # at least 1 byte per token
+        # `longest_prompt` is in bytes, which is an upper bound for its tokens.
         max_length = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
         self._context = _choose_context(options.context, max_length, header.context_length)
         self._build = build = library.build() if build is None else build
@@ -134,7 +134,7 @@ class LlamaCppEngine:
         )
         self._model: RunningModel | None = None
         self._cache: PromptCache | None = None  # unused for conversations, because each keeps its own slot
-        self._shared_prefix = "", Snapshot()  # the latest prompt's shared prefix, and its snapshot
+        self._shared_prefix, self._prefix_snapshot = "", Snapshot()  # of the latest prompt
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}  # pair of thinking tags -> its special tokens
         self._parser_keeps_think_tag = False  # see `_parser_sees_opening`
         self._turn_ends: list[str] = []  # end-of-turn tokens at which llama.cpp would not stop by itself
@@ -175,7 +175,7 @@ class LlamaCppEngine:
         if self._model is not None:
             self._model.close()
         self._model = self._cache = None
-        self._shared_prefix = "", Snapshot()
+        self._shared_prefix, self._prefix_snapshot = "", Snapshot()
 
     def _load(self, cancel: threading.Event) -> RunningModel:
         model = self._build.load(self._path, self._context, self._slots, self._options, cancel)
@@ -188,11 +188,8 @@ class LlamaCppEngine:
                 self._prompts.warn_of_other_rendering(model)
             else:
                 self._joins_indentation = token_healing.joins_indentation(lambda text: len(model.tokenize(text)))
-            if (
-                self._build.is_pinned
-                and self.settings.think_budget is not None
-                and thinking.THINK.end in self._template
-            ):
+            has_think_budget = self.settings.think_budget is not None
+            if self._build.is_pinned and has_think_budget and thinking.THINK.end in self._template:
                 self._parser_keeps_think_tag = _parser_sees_opening(model, self._prompts.variables)
             on_failure.pop_all()
         return model
@@ -212,9 +209,9 @@ class LlamaCppEngine:
         """
         prompt = request.prompt
         if self._cache is not None and request.count and prompt.lane is None:
-            if (start := prompt.shared_start()) != self._shared_prefix[0]:
-                self._shared_prefix = start, Snapshot()
-            snapshots = self._shared_prefix[1], Snapshot(is_reused=request.count > 1)
+            if (prefix := prompt.shared_start()) != self._shared_prefix:
+                self._shared_prefix, self._prefix_snapshot = prefix, Snapshot()
+            snapshots = self._prefix_snapshot, Snapshot(is_reused=request.count > 1)
             return (_CachedRequest(prompt, index, 1, snapshots) for index in request.indices)
         may_end_early = self._client_side_stops(prompt) or prompt.program_end_for(self._style) is not None
         size = min(_SAMPLES_PER_REQUEST, self._slots) if self._build.is_pinned and not may_end_early else 1
@@ -226,13 +223,13 @@ class LlamaCppEngine:
         prefix_text = request.prompt.shared_start(text)
         # For reproducible texts, the way in which a prompt is computed must not depend on the number of samples.
         is_sampled = self.settings.of(request.prompt).temperature > 0
-        is_repeated = is_sampled if self._is_batch_invariant else prompt_snapshot.is_reused
-        if not prefix_text and not is_repeated:
+        may_have_several_samples = is_sampled if self._is_batch_invariant else prompt_snapshot.is_reused
+        if not prefix_text and not may_have_several_samples:
             return []
         tokens = model.prompt_tokens(text)
         if not 1 < len(tokens) < self._context:
             return []
-        # Tokens are compared, because one may span the end of the prefix.
+        # Tokens are compared, because one may span the end of the prefix. It must stay shorter than ``tokens[:-1]``.
         shared_length = common_prefix_len(model.prompt_tokens(prefix_text), tokens[:-2]) if prefix_text else 0
         whole_prompt = (tokens[:-1], prompt_snapshot)
         return [(tokens[:shared_length], prefix_snapshot), whole_prompt] if shared_length else [whole_prompt]
@@ -274,7 +271,7 @@ class LlamaCppEngine:
         stream = Stream(request, self._style, deliver_restored, opening_tag, self._client_side_stops(prompt))
         body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
         next_prompt_may_start = cache(prefill_done)  # `cache` makes repeated calls harmless
-        if not self.on_processors or self.settings.reuses_prompts:
+        if not self.on_processors or self.settings.reuses_prompts:  # texts need not be reproducible
             next_prompt_may_start()
         with ExitStack() as reserved:
             if self._cache is not None and isinstance(request, _CachedRequest):
@@ -326,7 +323,7 @@ class LlamaCppEngine:
             limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
             return {**chat, **limit, "reasoning_format": "deepseek"}, ""
         opening_tag = thinking.trailing_start_mark(text)
-        if settings.think_budget is None:
+        if settings.think_budget is None:  # the usual case: the rendered chat is continued as plain text
             return {"prompt": text}, opening_tag
         if not self._build.is_pinned:  # the user's build takes a budget only in a chat, for tags that its parser knows
             return {**chat, "thinking_budget_tokens": settings.think_budget}, opening_tag
@@ -410,7 +407,8 @@ def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:
     def tokens(text: str) -> list[str]:
         return [piece for _, piece in model.tokenize(text) if thinking.is_mark(piece)]
 
-    return {m: tokens(m.start + m.between + m.end) for m in thinking.MARKS if tokens(m.start + m.end)}
+    known_marks = (marks for marks in thinking.MARKS if tokens(marks.start + marks.end))
+    return {marks: tokens(marks.start + marks.between + marks.end) for marks in known_marks}
 
 
 def _parser_sees_opening(model: RunningModel, arguments: JSONObject) -> bool:

@@ -178,8 +178,9 @@ def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, d
 
     if options.gpu_layers is not None:
         return load(options.gpu_layers)
-    max_layers = header.layers * gpu_bytes // (weight_bytes + slots * options.cache_bytes(context, header, on_gpu=True))
-    if max_layers < header.layers and weight_bytes <= gpu_bytes:
+    needed_bytes = weight_bytes + slots * options.cache_bytes(context, header, on_gpu=True)
+    max_layers = header.layers * gpu_bytes // needed_bytes
+    if max_layers < header.layers and weight_bytes <= gpu_bytes:  # only the cache seems not to fit, so try anyway
         with suppress(ModelError):  # the estimate of the cache is too high for layers of an unknown kind
             return load(header.layers)
     return load(min(max_layers, header.layers))

@@ -50,29 +50,17 @@ _OPTION_ALIASES = {
 
 @dataclass(frozen=True, slots=True)
 class LlamaOptions:
-    """The user's options for running a model with llama.cpp. For ``None``, halo-forge chooses the value.
+    """The user's options for running a model with llama.cpp. For ``None``, halo-forge chooses the value."""
 
-    Attributes:
-        context: the tokens of prompt and answer together, for each sample.
-        gpu_layers: how many layers are put on the GPU; 0 runs the model on the CPU.
-        threads: the number of CPU threads.
-        slots: how many samples are generated at the same time.
-        cache_type: the type of the keys and values in the KV cache; one of `CACHE_BYTES`.
-        flash_attention: whether flash attention is used.
-        chat_template: a Jinja file that replaces the model's own chat template.
-        ubatch_size: how many tokens of a prompt are computed at once.
-        kv_unified: whether all slots share one KV cache.
-    """
-
-    context: int | None = None
-    gpu_layers: int | None = None
-    threads: int | None = None
-    slots: int | None = None
-    cache_type: str | None = None
+    context: int | None = None  # the tokens of prompt and answer together, for each sample
+    gpu_layers: int | None = None  # how many layers are put on the GPU; 0 runs the model on the CPU
+    threads: int | None = None  # the number of CPU threads
+    slots: int | None = None  # how many samples are generated at the same time
+    cache_type: str | None = None  # the type of the keys and values in the KV cache; one of `CACHE_BYTES`
     flash_attention: bool | None = None
-    chat_template: Path | None = None
-    ubatch_size: int | None = None
-    kv_unified: bool | None = None
+    chat_template: Path | None = None  # a Jinja file that replaces the model's own chat template
+    ubatch_size: int | None = None  # how many tokens of a prompt are computed at once
+    kv_unified: bool | None = None  # whether all slots share one KV cache
 
     @classmethod
     def parse(cls, options: Mapping[str, str]) -> LlamaOptions:
@@ -89,7 +77,8 @@ class LlamaOptions:
             if name in values:
                 raise ModelError(f"--engine-option {name} is given twice; give it once")
             values[name] = _template_file(text) if name == "chat_template" else _parse_value(name, text.strip().lower())
-        if CACHE_BYTES[values.get("cache_type", "f16")] < CACHE_BYTES["f16"]:
+        is_cache_quantized = CACHE_BYTES[values.get("cache_type", "f16")] < CACHE_BYTES["f16"]
+        if is_cache_quantized:
             if values.get("flash_attention") is False:
                 raise ModelError("--engine-option: a quantised cache_type needs flash_attention=on")
             values["flash_attention"] = True

@@ -83,9 +83,9 @@ def build() -> Build:
     all_gpus = listed_gpus(_run_with_option(program, "--list-devices"))
     # The build number: 9222 in "9222 (1a2b3c4)" or in "… (build 9222, …".
     number = re.search(r"^\d+(?= )|(?<=build )\d+", version_line[1]) if version_line else None
-    # a build without git's history has 0 or 1
-    needs_verbosity = number is None or not 1 < int(number[0]) < _QUIET_BUILD
-    return Build(NAME, NAME, version, all_gpus, partial(_load, program, all_gpus, needs_verbosity), is_pinned=False)
+    is_old_build = number is not None and 1 < int(number[0]) < _QUIET_BUILD  # a build without git's history has 0 or 1
+    load = partial(_load, program, all_gpus, is_old_build)
+    return Build(engine=NAME, program=NAME, version=version, gpus=all_gpus, load=load, is_pinned=False)
 
 
 def listed_gpus(listing: str) -> tuple[Gpu, ...]:
@@ -203,7 +203,7 @@ class _StartedModel(RunningModel):
 def _load(
     program: str,
     all_gpus: tuple[Gpu, ...],
-    needs_verbosity: bool,
+    is_old_build: bool,
     path: Path,
     context: int,
     slots: int,
@@ -216,7 +216,7 @@ def _load(
     command = [program, "--model", str(path), "--ctx-size", str(context * slots), "--parallel", str(slots)]
     help_text = _run_with_option(program, "--help")
     command += _arguments(help_text, options, on_gpu=bool(devices))
-    if devices and needs_verbosity:
+    if devices and not is_old_build:  # see `_QUIET_BUILD`
         command += ["--verbosity", "4"]
     for _ in range(_PORT_ATTEMPTS):
         with ExitStack() as on_failure:
@@ -227,7 +227,7 @@ def _load(
                 on_failure.pop_all()
                 return model
             reason = model.exit_reason()
-        if "bind" not in reason:
+        if "bind" not in reason:  # only a port that was taken is worth another attempt
             break
     raise ModelError(f"{program} cannot load {path} ({reason}); to try another build, add --engine llamacpp")
 
@@ -249,7 +249,8 @@ def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[s
     if not on_gpu:
         defaults["--threads"] = [str(len(os.sched_getaffinity(0)))]
         defaults["--ubatch-size"] = [str(_BLAS_BATCH - 1)]
-        defaults |= {"--flash-attn": ["off"]} if "--flash-attn [on" in help_text else {}
+        if "--flash-attn [on" in help_text:  # newer versions list its values: [on|off|auto]
+            defaults["--flash-attn"] = ["off"]
     elif "--fit" not in help_text:  # newer versions put as much on the GPU as fits, older ones nothing
         defaults["--n-gpu-layers"] = ["999"]
     supported = {option: values for option, values in defaults.items() if option in help_text}

@@ -32,15 +32,10 @@ _CHUNK_TOKENS = 1024
 
 @dataclass(eq=False)
 class Snapshot:
-    """A slot's KV cache in a file, which is deleted with this object.
+    """A slot's KV cache in a file, which is deleted with this object."""
 
-    Attributes:
-        tokens: the tokens that the cache holds; ``None`` until it is saved.
-        is_reused: false if no other sample could use the file.
-    """
-
-    is_reused: bool = True
-    tokens: Sequence[int] | None = None
+    is_reused: bool = True  # false if no other sample could use the file
+    tokens: Sequence[int] | None = None  # the tokens that the cache holds; `None` until it is saved
     name: str = field(default_factory=lambda: uuid4().hex)
     lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -64,7 +59,8 @@ class PromptCache:
     def slot_with(self, prefixes: Sequence[CachedPrefix]) -> Iterator[int]:
         """Reserve a slot whose cache holds the last of `prefixes`. Each prefix extends the one before it."""
         takes_several_requests = len(prefixes) > 1 or any(len(tokens) > _CHUNK_TOKENS for tokens, _ in prefixes)
-        if not (self._is_batch_invariant and takes_several_requests):
+        needs_slot_0 = self._is_batch_invariant and takes_several_requests  # see the module's docstring
+        if not needs_slot_0:
             with self._reserve_slot(self._slots) as slot:
                 self._load(slot, prefixes)
                 yield slot
@@ -79,7 +75,7 @@ class PromptCache:
                 if self._restore(slot, tokens, snapshot):
                     yield slot
                     return
-        with self._reserve_slot([0]):
+        with self._reserve_slot([0]):  # there is no other slot, or the snapshot could not be restored
             self._load(0, prefixes)
             yield 0
 

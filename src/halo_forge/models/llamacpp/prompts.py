@@ -37,7 +37,8 @@ class GgufPrompts:
             choice = choose(settings, default_choice, partial(gguf_evidence, path, header, self._template))
         thinking = thinking_in_effect(settings, self._template.question) if choice.style is PromptStyle.CHAT else None
         if settings.uses_prompt_revision_1 and settings.thinking is None and thinking is not None:
-            self.variables, thinking = settings.template_arguments, self._thinks_in_llama_cpp()
+            self.variables = settings.template_arguments  # revision 1 leaves the switch for thinking to llama.cpp
+            thinking = self._thinks_in_llama_cpp()
         else:
             self.variables = replace(settings, thinking=thinking).template_arguments
         if not settings.uses_prompt_revision_1:

@@ -69,19 +69,19 @@ class Stream:
             if reason := choice.get("finish_reason"):
                 self._last_end = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
-            self._finish(
-                *self._last_end, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n")
-            )
+            offset, finish = self._last_end
+            cached = self._timings.get("cache_n")
+            self._finish(offset, finish, usage["completion_tokens"], usage["prompt_tokens"], cached=cached)
 
     def _finish_failed(self, error: dict[str, Any]) -> None:
         """Turn an error that the model or the prompt caused into replies. Raises `EngineError` for any other error."""
         prompt, message = self.request.prompt, str(error.get("message", error))
         if error.get("type") == _CONTEXT_OVERFLOW_ERROR:
             for offset in range(self.request.count):
-                self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
+                self._finish(offset, FinishReason.CONTEXT, n_tokens=0, prompt_tokens=error.get("n_prompt_tokens"))
         elif prompt.tools and reports_broken_call(message):
             self._finish_unparsed()
-        elif self.missing == 1 == self.request.count and _is_caused_by_model_text(message, prompt):
+        elif self.request.count == 1 and self.missing == 1 and _is_caused_by_model_text(message, prompt):
             self.missing = 0
             self.deliver(self.request.refused(message)[0])
         else:

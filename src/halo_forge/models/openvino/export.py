@@ -15,6 +15,7 @@ import errno
 import hashlib
 import json
 import logging
+import math
 import warnings
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
@@ -43,11 +44,11 @@ _CACHE_VERSION = 1  # part of the cache key; increment it when this module's gra
 _ATTENTION_NAME = "halo_forge_alone"
 _UNSUPPORTED_ARGUMENTS = ("softcap", "s_aux")  # arguments of attention functions that the graph does not support
 _STATIC_ROPE_TYPES = {"default", "linear", "llama3", "yarn", "proportional"}  # independent of text length
-_MAX_MEMORY_FRACTION = 0.4  # for float32 weights; an export holds both the graph and torch's model in memory
+_MAX_MEMORY_FRACTION = 0.4  # of all memory, for float32 weights; an export holds both the graph and torch's model
 _CHECK_TOKENS, _MAX_CHECK_TOKENS = 48, 1200  # length of the input on which a graph is compared with torch
 _MAX_LOGPROB_ERROR = 0.01  # nats; float32 rounding causes less than a hundredth of this
 
-Logits = Callable[[Path, list[int]], Any]
+RunGraph = Callable[[Path, list[int]], Any]
 """Runs the graph in a directory on some tokens, and returns the logits, of shape (tokens, vocabulary)."""
 
 
@@ -67,11 +68,9 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
         return reason
     if not can_load_as_floats(config):
         return f"its weights are quantised ({quantization_of(config)})"
-    text_config = config.get_text_config()
-    ropes = getattr(text_config, "rope_parameters", None) or {}
-    rope_types = {str(ropes.get("rope_type", "default"))} | {
-        str(part.get("rope_type", "default")) for part in ropes.values() if isinstance(part, dict)
-    }
+    rope = getattr(config.get_text_config(), "rope_parameters", None) or {}
+    ropes_by_layer_type = [part for part in rope.values() if isinstance(part, dict)]  # {"sliding_attention": {…}, …}
+    rope_types = {str(part.get("rope_type", "default")) for part in (rope, *ropes_by_layer_type)}
     if dynamic_types := rope_types - _STATIC_ROPE_TYPES:
         return f"its positions change with the length of the text (rope {', '.join(sorted(dynamic_types))})"
     if (size := float32_bytes(weights, config)) > _MAX_MEMORY_FRACTION * free_memory("cpu"):
@@ -79,29 +78,29 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     return None
 
 
-def export_graph(weights: Checkpoint, sha256: str, logits: Logits) -> Path:
+def export_graph(weights: Checkpoint, sha256: str, run_graph: RunGraph) -> Path:
     """The directory of a model's graph, which is exported and checked if it is not in the cache."""
     versions = [openvino.get_version(), torch.__version__, transformers.__version__]
     # configurations can change a model with the same weights: a longer rope, a scaled adapter
     files = [weights.base / MODEL_FILE, *(adapter / ADAPTER_FILE for adapter in weights.adapters)]
     cache_key = [sha256, [hashlib.sha256(file.read_bytes()).hexdigest() for file in files], _CACHE_VERSION, versions]
-    return cached_directory("openvino", cache_key, partial(_export, weights, logits), _cache_error)
+    return cached_directory("openvino", cache_key, partial(_export, weights, run_graph), _cache_error)
 
 
-def _export(weights: Checkpoint, logits: Logits, work: Path) -> None:
+def _export(weights: Checkpoint, run_graph: RunGraph, directory: Path) -> None:
     _log.warning("exporting %s for OpenVINO, once", weights.top)
     model = load(weights, "cpu", "float32")
     expected, tokens = _reference_logits(model)
-    layers = _save_graph(model, work)
-    del model
-    actual = torch.as_tensor(logits(work, tokens))
+    layer_count = _save_graph(model, directory)
+    del model  # frees its memory before the graph is loaded
+    actual = torch.as_tensor(run_graph(directory, tokens))
     difference = (actual.log_softmax(-1) - expected.log_softmax(-1)).abs().max().item()
-    if not difference <= _MAX_LOGPROB_ERROR:
+    if math.isnan(difference) or difference > _MAX_LOGPROB_ERROR:
         raise EngineUnfit(
             f"engine openvino is wrong for {weights.top}: its log-probabilities are up to {difference:.2g} "
-            f"from torch's ({layers} layers)"
+            f"from torch's ({layer_count} layers)"
         )
-    _evict_old_graphs(work)
+    _evict_old_graphs(directory)
 
 
 def _evict_old_graphs(newest: Path) -> None:
@@ -135,18 +134,19 @@ def _save_graph(model: Any, directory: Path) -> int:
         sliding_window: int | None = None,
         **kwargs: Any,
     ) -> tuple[Any, None]:
+        """Replaces each layer's attention during tracing, and records the layer's parameters."""
         unsupported.update(name for name in _UNSUPPORTED_ARGUMENTS if kwargs.get(name) is not None)
-        heads, kv_heads, width, value_width = (
-            int(size) for size in (query.shape[1], key.shape[1], query.shape[3], value.shape[3])
-        )
-        layers[module.layer_idx] = Layer(kv_heads, width, value_width, 0 if sliding_window is None else sliding_window)
+        heads, kv_heads = int(query.shape[1]), int(key.shape[1])  # the shapes are (rows, heads, 1 token, width)
+        width, value_width = int(query.shape[3]), int(value.shape[3])
+        window = 0 if sliding_window is None else sliding_window
+        layers[module.layer_idx] = Layer(heads=kv_heads, key_width=width, value_width=value_width, window=window)
         # Put the query heads of each KV head on the token axis, so that the node needs no grouped-query attention.
         grouped = query.reshape(-1, kv_heads, heads // kv_heads, width)
         attended = torch.nn.functional.scaled_dot_product_attention(grouped, key, value, scale=scaling)
         return attended.reshape(-1, 1, heads, value_width), None
 
     ALL_ATTENTION_FUNCTIONS.register(_ATTENTION_NAME, attend)
-    ALL_MASK_ATTENTION_FUNCTIONS.register(_ATTENTION_NAME, lambda *_, **__: None)
+    ALL_MASK_ATTENTION_FUNCTIONS.register(_ATTENTION_NAME, lambda *_, **__: None)  # a single token needs no mask
     try:
         model.set_attn_implementation(_ATTENTION_NAME)
         example = {"input_ids": torch.ones(3, 1, dtype=torch.long), "position_ids": torch.tensor([[3], [4], [5]])}
@@ -174,7 +174,9 @@ def _reference_logits(model: Any) -> tuple[Any, list[int]]:
     """
     text_config = model.config.get_text_config()
     window = getattr(text_config, "sliding_window", None) or 0
-    count = min(max(_CHECK_TOKENS, window + _CHECK_TOKENS if window < _MAX_CHECK_TOKENS else 0), _MAX_CHECK_TOKENS)
+    count = _CHECK_TOKENS
+    if 0 < window < _MAX_CHECK_TOKENS:
+        count = min(window + _CHECK_TOKENS, _MAX_CHECK_TOKENS)
     count = min(count, getattr(text_config, "max_position_embeddings", count) - 1)
     tokens = torch.randint(text_config.vocab_size, (count,), generator=torch.Generator().manual_seed(0)).tolist()
     with torch.inference_mode():

@@ -52,7 +52,8 @@ class Graph:
         compiled = core.compile_model(model, "CPU", _PRECISION)
         self._request = compiled.create_infer_request()
         self._caches = [port for port in compiled.inputs if any("_cache." in name for name in port.get_names())]
-        self.block = self._caches[0].partial_shape[2].get_length()  # tokens per block
+        # Each cache has the shape (blocks, heads, tokens of a block, width).
+        self.block_tokens: int = self._caches[0].partial_shape[2].get_length()
         self.bytes_per_token = sum(
             port.element_type.size * port.partial_shape[1].get_length() * port.partial_shape[3].get_length()
             for port in self._caches
@@ -81,16 +82,19 @@ class Graph:
         self.release(table)
         return np.concatenate(parts)
 
+    def blocks_for(self, tokens: int) -> int:
+        return -(-tokens // self.block_tokens)  # rounds up
+
     def extended_table(self, table: list[int], tokens: int) -> list[int]:
         """A copy of the block table `table`, with enough free blocks added to hold `tokens` tokens."""
-        missing = -(-tokens // self.block) - len(table)  # -(-a // b) divides and rounds up
+        missing = self.blocks_for(tokens) - len(table)
         if missing > len(self._free):
             self._grow(missing - len(self._free))
         return table + [self._free.pop() for _ in range(missing)]
 
     def reserve(self, sequences: int, tokens: int) -> None:
         """Grow the pool to hold `sequences` of `tokens` tokens. The kernel assigns memory only on the first write."""
-        required_blocks = sequences * -(-tokens // self.block)
+        required_blocks = sequences * self.blocks_for(tokens)
         if required_blocks > self.blocks:
             self._grow(required_blocks - self.blocks)
 
@@ -129,7 +133,7 @@ class Graph:
         text_count = len(past)
         tokens_per_text = len(tokens) // text_count
         lengths = [start + tokens_per_text for start in past]
-        used_tables = [table[: -(-length // self.block)] for table, length in zip(tables, lengths, strict=True)]
+        used_tables = [table[: self.blocks_for(length)] for table, length in zip(tables, lengths, strict=True)]
         positions = [start + i for start in past for i in range(tokens_per_text)]
         inputs = {
             "input_ids": np.array(tokens, dtype=np.int64)[:, None],
@@ -158,7 +162,7 @@ class PagedSlots:
 
     def place(self, row: int, prompt: PrefilledBlocks, tokens: int) -> None:
         self._tables[row] = self._graph.extended_table(self._tables[row], tokens)
-        self._graph.copy(prompt.table[: -(-prompt.tokens // self._graph.block)], self._tables[row])
+        self._graph.copy(prompt.table[: self._graph.blocks_for(prompt.tokens)], self._tables[row])
 
     def move(self, source: int, target: int) -> None:
         self._tables[source], self._tables[target] = self._tables[target], self._tables[source]
@@ -170,7 +174,7 @@ class PagedSlots:
 
     def step(self, tokens: list[int], positions: list[int]) -> Any:
         active_rows = len(tokens)
-        padding = min(-active_rows % ROWS, self.count - active_rows)
+        padding = min(-active_rows % ROWS, self.count - active_rows)  # up to the next multiple of `ROWS`
         tables = self._tables[:active_rows] + [self._padding_table] * padding
         logits = self._graph.run(tokens + [0] * padding, positions + [0] * padding, tables)
         return torch.from_numpy(logits[:active_rows])
@@ -197,7 +201,7 @@ def _make_paged(model: Any, layers: list[Layer]) -> None:
 def _replace_attention(node: Any, layer: Layer, keys: Any, values: Any, tables: list[Any], max_length: Any) -> None:
     query, key, value = (node.input_value(i) for i in range(3))
     shape = query.get_partial_shape()
-    groups, width = shape[2].get_length(), shape[3].get_length()
+    groups, width = shape[2].get_length(), shape[3].get_length()  # `groups`: query heads for each KV head
     scale = node.input_value(4) if node.get_input_size() > 4 else _float32_constant(width**-0.5)
     no_ints, no_floats, zero = _int32_constant([]), _float32_constant([]), _int32_constant(0)
     paged = PagedAttention(

@@ -73,11 +73,14 @@ def with_adapter(model: Any, adapter: Path) -> Any:
             torch_device="cpu",
             local_files_only=True,
         )
-    extra = [name for name in load_result.unexpected_keys if not _NON_TEXT_LAYER.search(name)]
-    if extra or len(load_result.unexpected_keys) >= len(shapes):
-        example = f" ({(extra or load_result.unexpected_keys)[0]}, …)" if shapes else ""
+    # Tensors for vision or audio layers may stay unused, unless the adapter has no others.
+    unused = load_result.unexpected_keys
+    unused_text = [name for name in unused if not _NON_TEXT_LAYER.search(name)]
+    if unused_text or len(unused) >= len(shapes):
+        count = len(unused_text) or len(shapes)
+        example = f" ({(unused_text or unused)[0]}, …)" if shapes else ""
         raise ModelError(
-            f"{adapter}: {len(extra) or len(shapes)} of the adapter's {len(shapes)} tensors match no layer{example}; "
+            f"{adapter}: {count} of the adapter's {len(shapes)} tensors match no layer{example}; "
             "check 'base_model_name_or_path' and 'target_modules' in its adapter_config.json"
         )
     return peft_model.eval()
@@ -136,9 +139,8 @@ def _resize_embeddings(model: Any, shapes: dict[str, tuple[int, ...]]) -> None:
     """Give the model as many tokens as the adapter's own copy of the embeddings or of the output layer has."""
     embeddings = model.get_input_embeddings()
     io_layers = (embeddings, model.get_output_embeddings())
-    names = {
-        name.rpartition(".")[2] for name, module in model.named_modules() if any(module is layer for layer in io_layers)
-    }
+    paths = (path for path, module in model.named_modules() if any(module is layer for layer in io_layers))
+    names = {path.rpartition(".")[2] for path in paths}  # such as embed_tokens and lm_head
     for name, shape in shapes.items():
         is_copy = not names.isdisjoint(name.split(".")) and name.endswith(".weight") and ".lora_" not in name
         if is_copy and shape[0] != len(embeddings.weight):

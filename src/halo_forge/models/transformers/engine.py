@@ -106,8 +106,11 @@ class _TorchDecoder:
     def _take_shared_prefix(self, tokens: list[int]) -> PrefilledCache | None:
         """The KV cache of the prefix that `tokens` share with the last prompt. Returns ``None`` if it is too short."""
         last, self._last_prompt = self._last_prompt, None
-        shared = 0 if last is None else common_prefix_len(tokens[:-1], last[0])
-        return last[1].first(shared) if last is not None and shared >= _MIN_SHARED_TOKENS else None
+        if last is None:
+            return None
+        last_tokens, last_cache = last
+        shared = common_prefix_len(tokens[:-1], last_tokens)  # at least one token has to be left to compute
+        return last_cache.first(shared) if shared >= _MIN_SHARED_TOKENS else None
 
     def slots(self, prompt: PrefilledCache) -> TorchSlots:
         if self._slot_count is not None:

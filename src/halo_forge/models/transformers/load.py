@@ -208,8 +208,10 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
     with _as_model_error(weights.top):
         if is_quantized and not stays_quantized:
             arguments = _dequantize_arguments(weights, config, dequantizes_on_load)
-        else:  # straight to the GPU, which may have more memory than the machine
-            arguments = {} if device == "cpu" and not stays_quantized else {"device_map": device}
+        elif stays_quantized or device != "cpu":  # straight to the GPU, which may have more memory than the machine
+            arguments = {"device_map": device}
+        else:
+            arguments = {}
         if not is_quantized:
             arguments["use_kernels"] = False  # transformers would download kernels for the device from the hub
         model, loading_info = _model_class(config).from_pretrained(

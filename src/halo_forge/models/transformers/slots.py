@@ -96,6 +96,7 @@ def prefill(model: Any, tokens: list[int], start: PrefilledCache | None = None) 
     layers = []
     for index, layer in enumerate(cache.layers):
         parts = (layer.conv_states[0], layer.recurrent_states[0]) if index in linear else (layer.keys, layer.values)
+        # A prompt of one token was run only to learn the shapes; its cache has to be empty.
         layers.append(parts if len(tokens) > 1 else tuple(torch.zeros_like(part) for part in parts))
     return PrefilledCache(layers, linear)
 

@@ -72,7 +72,7 @@ class _Engine:
     def serve(self, inbox: queue.SimpleQueue[JSONObject | None]) -> None:
         """Run the engine step by step, and read new messages before each step. At the end, stop vLLM's processes."""
         while True:
-            while not (self._engine.has_unfinished_requests() and inbox.empty()):
+            while not self._engine.has_unfinished_requests() or not inbox.empty():  # an idle engine waits here
                 message = inbox.get()
                 if message is None:
                     self._engine.engine_core.shutdown()
@@ -88,10 +88,9 @@ class _Engine:
             self._searched_chars.pop(request_id, None)
             self._send({"done": request_id, "ids": list(map(int, answer.token_ids)), "finish": answer.finish_reason})
         elif request_id in self._searched_chars:
-            fences = FENCE_AND_LINE_BREAK.finditer(
-                answer.text, max(0, self._searched_chars[request_id] - _FENCE_OVERLAP_CHARS)
-            )
-            if any(fence.end() > self._searched_chars[request_id] for fence in fences):
+            searched = self._searched_chars[request_id]
+            fences = FENCE_AND_LINE_BREAK.finditer(answer.text, max(0, searched - _FENCE_OVERLAP_CHARS))
+            if any(fence.end() > searched for fence in fences):
                 self._send({"so_far": request_id, "ids": list(map(int, answer.token_ids))})
             self._searched_chars[request_id] = len(answer.text)
 

@@ -47,6 +47,7 @@ from halo_forge.models.transformers.load import (
     quantization_of,
     read_config,
     read_prompt_tokenizer,
+    stored_dtype_name,
     takes_images,
     tokenizer_directory,
 )
@@ -245,19 +246,21 @@ class _VllmRequestPool(RequestPool):
             return None
         if "failed" in message:
             return EngineError(f"vLLM failed: {message['failed']}")
-        number = message.get("done", message.get("so_far"))
-        if number not in self._in_flight:  # the request was aborted
+        request_id = message.get("done", message.get("so_far"))
+        if request_id not in self._in_flight:  # the request was aborted
             return None
-        if (stopped_after_code := self._stop_after_code(number, message["ids"])) is not None or "so_far" in message:
-            return stopped_after_code
-        request, prompt = self._in_flight.pop(number)
+        if (reply := self._stop_after_code(request_id, message["ids"])) is not None:
+            return reply
+        if "so_far" in message:  # the sample continues
+            return None
+        request, prompt = self._in_flight.pop(request_id)
         if message["finish"] not in ("stop", "length"):  # the text is cut short, and not by the model
             return EngineError(f"vLLM ended a sample of problem '{request.prompt.id}' with '{message['finish']}'")
         ids, stopped = message["ids"], message["finish"] == "stop"
         tokenizer, stops = self._tokenizer, self._tokenizer.stops(request.prompt)
         has_eos = stopped and ids[-1] in tokenizer.eos_token_ids
         if stopped and not has_eos and thinking.has_unfinished_thinking(tokenizer.whole_text(prompt, ids)):
-            self._submit(request, prompt, ())
+            self._submit(request, prompt, stops=())  # a stop sequence has cut the thinking off, so start again
             return None
         text = tokenizer.decode(prompt, ids[:-1] if has_eos else ids)
         prefix = tokenizer.think_prefix(prompt)
@@ -265,22 +268,23 @@ class _VllmRequestPool(RequestPool):
             text, stopped = cut.removeprefix(prefix), True
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
 
-    def _stop_after_code(self, number: int, ids: list[int]) -> Reply | None:
+    def _stop_after_code(self, request_id: int, ids: list[int]) -> Reply | None:
         """End a sample if ``--stop-after-code`` applies and these tokens contain a complete program."""
-        (request, prompt), tokenizer = self._in_flight[number], self._tokenizer
+        request, prompt = self._in_flight[request_id]
+        tokenizer = self._tokenizer
         program_end = request.prompt.program_end_for(tokenizer.style)
         cut = None if program_end is None else program_end.cut(tokenizer.whole_text(prompt, ids))
         if cut is None:
             return None
-        del self._in_flight[number]
-        self._process.send({"drop": [number]})
+        del self._in_flight[request_id]
+        self._process.send({"drop": [request_id]})
         text = cut.removeprefix(tokenizer.think_prefix(prompt))
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.CODE)
 
 
 def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:
     """The data type to compute in. On a GPU, vLLM's attention and LoRA kernels need a 16-bit type."""
-    dtype = choose_dtype(config, weights, "any" if quantization_of(config) else device)
+    dtype = stored_dtype_name(config) if quantization_of(config) else choose_dtype(config, weights, device)
     if device == "cpu" or dtype == "float16":
         return dtype
     return "bfloat16" if torch.cuda.is_bf16_supported(including_emulation=False) else "float16"

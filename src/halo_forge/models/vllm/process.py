@@ -91,7 +91,7 @@ class VllmProcess:
             if self._process.poll() is not None:
                 self._child.kill()  # vLLM's subprocesses would keep the pipe open
             return None
-        if message is None:
+        if message is None:  # the process has closed its output
             status = self._process.wait()
             if self._watch.reason is not None:
                 return {"failed": f"it {self._watch.reason}"}
@@ -202,7 +202,7 @@ def _parse_option(name: str, text: str, types: Mapping[str, str]) -> Any:
         raise ModelError(f"--engine-option {name}: vLLM has no such option{hint}")
     type_names = {type_name.strip() for type_name in types[name].split("|")}
     value = text if type_names == {"str"} else _parse_literal(text)
-    if type_names <= _PLAIN_TYPES.keys():
+    if type_names <= _PLAIN_TYPES.keys():  # such as "int | None"; values of other types are left to vLLM to check
         accepted = {_PLAIN_TYPES[type_name] for type_name in type_names} | ({int} if "float" in type_names else set())
         if type(value) not in accepted:  # isinstance would accept a bool as an int
             if "str" not in type_names:
