@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from halo_forge.errors import UserError, first_line
-from halo_forge.types.project import is_inside
+from halo_forge.types.project import is_safe_relative_path
 
 _TIMEOUT_S = 30.0
 _MAX_MB = 512
@@ -50,7 +50,7 @@ def unpack(archive: bytes, directory: Path) -> None:
         with tarfile.open(fileobj=io.BytesIO(archive)) as members:
             for member in members:
                 path = member.name.partition("/")[2]  # project-1.0/src/a.py -> src/a.py
-                if member.isreg() and not member.issparse() and is_inside(path):
+                if member.isreg() and not member.issparse() and is_safe_relative_path(path):
                     content = members.extractfile(member)
                     assert content is not None
                     (directory / path).parent.mkdir(parents=True, exist_ok=True)

@@ -54,9 +54,9 @@ def open_file(
         try:
             magic = stream.peek(4)[:4]
         except OSError as error:
-            raise source.bad(f"cannot be read: {error.strerror}; check what it is") from None
+            raise source.invalid(f"cannot be read: {error.strerror}; check what it is") from None
         if magic in _UNSUPPORTED_FORMATS:
-            raise source.bad(_UNSUPPORTED_FORMATS[magic])
+            raise source.invalid(_UNSUPPORTED_FORMATS[magic])
         if magic.startswith(GZIP_MAGIC):
             yield gzip.GzipFile(fileobj=stream, mode="rb")
         else:
@@ -89,15 +89,15 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
     try:
         return open(path, "rb")
     except (FileNotFoundError, NotADirectoryError):
-        raise source.bad(_missing_file_message(path, names, wanted)) from None
+        raise source.invalid(_missing_file_message(path, names, wanted)) from None
     except IsADirectoryError:
         files = _data_files(path)
         advice = f"name a file in it, such as {quote_path(files[0])}" if files else "name a JSONL file"
-        raise source.bad(f"a directory; {advice}") from None
+        raise source.invalid(f"a directory; {advice}") from None
     except OSError as error:
-        raise source.bad(f"cannot be opened: {error.strerror}; check its name and its permissions") from None
+        raise source.invalid(f"cannot be opened: {error.strerror}; check its name and its permissions") from None
     except ValueError:  # a NUL character in the path
-        raise source.bad("not a path; name a file") from None
+        raise source.invalid("not a path; name a file") from None
 
 
 def _missing_file_message(path: str, names: Sequence[str], wanted: str) -> str:
@@ -156,19 +156,23 @@ def as_record(item: Item, source: Source) -> Record:
     if isinstance(item.data, dict):
         return Record(item.number, item.data, item.unit, item.has_nan)
     if isinstance(item.data, list) and item.unit == "line":
-        raise source.bad(_UNEXPECTED_LIST_MESSAGE, item)
+        raise source.invalid(_UNEXPECTED_LIST_MESSAGE, item)
     advice = "write one object a line" if item.unit == "line" else "make it one"
-    raise source.bad(f"{json_type(item.data)}, where a JSON object is needed; {advice}", item)
+    raise source.invalid(f"{json_type(item.data)}, where a JSON object is needed; {advice}", item)
 
 
 def reject_nan(item: Item, source: Source) -> None:
     if item.has_nan:
         where = item if item.unit == "line" else None  # a list is parsed as a whole, so any item may have the NaN
-        raise source.bad(_BAD_NUMBER_MESSAGE, where)
+        raise source.invalid(_BAD_NUMBER_MESSAGE, where)
 
 
 def read_items(
-    stream: ByteStream, source: Source, skip: Callable[[bytes], bool] | None = None, *, allows_spread: bool = False
+    stream: ByteStream,
+    source: Source,
+    skip: Callable[[bytes], bool] | None = None,
+    *,
+    allows_multiline_object: bool = False,
 ) -> Iterator[Item]:
     """Yield each JSON value of `stream`, of any type: one per line that is not blank, or the items of one list.
 
@@ -193,7 +197,7 @@ def read_items(
     if _LIST_START.match(first_line_bytes):  # one JSON list
         yield from _list_items(first_line_bytes, stream, source)
         return
-    if allows_spread and first_line_bytes.strip() == b"{":  # one pretty-printed object
+    if allows_multiline_object and first_line_bytes.strip() == b"{":  # one pretty-printed object
         blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
         value, has_nan = _parse_json(blank_lines + first_line_bytes.decode() + read_text(stream, source), source)
         yield Record(1, value, has_nan=has_nan)
@@ -231,7 +235,7 @@ def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, b
     while raw := _read(stream.readline, MAX_LINE_BYTES + 1 if source.limits_lines else _ALL, source, number):
         if source.limits_lines and len(raw) > MAX_LINE_BYTES:
             advice = "make this row smaller, or if the line has several rows, write one object a line"
-            raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; {advice}", number)
+            raise source.invalid(f"longer than {MAX_LINE_BYTES // 1024**2} MB; {advice}", number)
         yield number, raw.removeprefix(BYTE_ORDER_MARK)  # concatenated files have several marks
         number += 1
 
@@ -240,7 +244,7 @@ def read_text(stream: ByteStream, source: Source) -> str:
     """The whole of `stream` as text, with its line endings unchanged."""
     raw = _read(stream.read, MAX_LINE_BYTES + 1, source)
     if len(raw) > MAX_LINE_BYTES:
-        raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; name another file")
+        raise source.invalid(f"longer than {MAX_LINE_BYTES // 1024**2} MB; name another file")
     return _decode(raw, source)
 
 
@@ -252,7 +256,7 @@ def read_toml(path: str, manual: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise source.bad(f"not TOML: {error}; {manual} has an example") from None
+        raise source.invalid(f"not TOML: {error}; {manual} has an example") from None
 
 
 def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterator[Item]:
@@ -261,7 +265,7 @@ def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterat
     rest = _read(stream.read, limit + 1, source, line_number=1)
     if len(rest) > limit:
         message = f"a list of more than {MAX_LINE_BYTES // 1024**2} MB; write one object a line, as jq -c '.[]' does"
-        raise source.bad(message)
+        raise source.invalid(message)
     values, has_nan = _parse_json(_decode(first_line + rest, source, line_number=1), source)
     for number, value in enumerate(values, 1):
         yield Item(number, value, unit="item", has_nan=has_nan)
@@ -272,11 +276,11 @@ def _read(read: Callable[[int], bytes], size: int, source: Source, line_number: 
         return read(size)
     except (EOFError, zlib.error, gzip.BadGzipFile):
         message = "the gzip data is cut off or damaged; fetch or pack the file again"
-        raise source.bad(message, line_number) from None
+        raise source.invalid(message, line_number) from None
     except UnicodeDecodeError:
-        raise source.bad("the UTF-16 text is cut off or damaged; save the file as UTF-8", line_number) from None
+        raise source.invalid("the UTF-16 text is cut off or damaged; save the file as UTF-8", line_number) from None
     except OSError as error:
-        raise source.bad(f"reading failed: {error.strerror}; check the disk", line_number) from None
+        raise source.invalid(f"reading failed: {error.strerror}; check the disk", line_number) from None
 
 
 def _decode(raw: bytes, source: Source, line_number: int | None = None) -> str:
@@ -284,7 +288,7 @@ def _decode(raw: bytes, source: Source, line_number: int | None = None) -> str:
         return raw.decode("utf-8")
     except UnicodeDecodeError as error:
         message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as UTF-8"
-        raise source.bad(message, line_number) from None
+        raise source.invalid(message, line_number) from None
 
 
 def _parse_json(text: str, source: Source, line_number: int | None = None) -> tuple[Any, bool]:
@@ -313,8 +317,8 @@ def _parse_json(text: str, source: Source, line_number: int | None = None) -> tu
             message = MULTILINE_JSON_MESSAGE
         else:
             message = f"{reason}; each line has to be one whole JSON object"
-        raise source.bad(message, line_number) from None
+        raise source.invalid(message, line_number) from None
     except RecursionError:
-        raise source.bad("JSON that is nested too deeply; make it flatter", line_number) from None
+        raise source.invalid("JSON that is nested too deeply; make it flatter", line_number) from None
     except ValueError:  # an integer with more digits than Python converts
-        raise source.bad(_BAD_NUMBER_MESSAGE, line_number) from None
+        raise source.invalid(_BAD_NUMBER_MESSAGE, line_number) from None

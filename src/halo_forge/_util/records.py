@@ -72,7 +72,7 @@ class Source:
     objects: dict[str, bytes] = field(default_factory=dict, compare=False)
     limits_lines: bool = True
 
-    def bad(self, what: str, where: int | Item | None = None) -> UserError:
+    def invalid(self, what: str, where: int | Item | None = None) -> UserError:
         """Build an error with the message `what`, prefixed with the position of a line, an item or the whole file."""
         return self.error(f"{self.at(where)}: {what}")
 

@@ -93,7 +93,7 @@ def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
         yield from _rows_to_records(reader, source, delimiter)
     except csv.Error as error:
         line_number = reader.line_num + 1 if separator_line else reader.line_num
-        raise source.bad(f"not CSV: {error}; save the table again", line_number) from None
+        raise source.invalid(f"not CSV: {error}; save the table again", line_number) from None
 
 
 def _parse_rows(lines: Sequence[str], delimiter: str) -> list[Cells]:
@@ -126,7 +126,7 @@ def _decode_lines(raw_lines: Iterable[bytes], source: Source) -> Iterator[str]:
             text = raw.decode(encoding)
         except UnicodeDecodeError as error:
             message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as CSV UTF-8"
-            raise source.bad(message, number) from None
+            raise source.invalid(message, number) from None
         yield from io.StringIO(text, newline=None)  # every kind of line ending becomes a newline, inside cells too
 
 
@@ -135,7 +135,7 @@ def read_workbook(content: bytes, source: Source) -> Iterator[Record]:
     try:
         sheets = _read_sheets(content)
     except Exception as error:  # openpyxl passes on the exceptions of zipfile and of its XML parser
-        raise source.bad(f"a zip archive, but not a readable .xlsx ({first_line(error)}); save it as CSV") from None
+        raise source.invalid(f"a zip archive, but not a readable .xlsx ({first_line(error)}); save it as CSV") from None
     header_matches = {name: _find_header(rows, source).matches for name, rows in sheets.items()}
     best_sheet = max(header_matches, key=header_matches.__getitem__, default="")
     if other_sheets := [quote(name) for name, count in header_matches.items() if count and name != best_sheet]:
@@ -214,7 +214,7 @@ def _rows_to_records(rows: Iterator[Cells], source: Source, delimiter: str | Non
         record = Record(number, {}, "row", is_text=True, has_decimal_commas=delimiter in (";", "\t"), columns=names)
         if delimiter is not None and any(map(str.strip, cells[len(names) :])):
             what = f"{len(cells)} cells, and the header names {len(names)}; put quotes around texts with a "
-            raise source.bad(what + quote(delimiter), record)
+            raise source.invalid(what + quote(delimiter), record)
         record.size = sum(map(len, cells))
         for name, cell in zip(names, cells, strict=False):
             _add_cell(record, name, cell, source)
@@ -228,10 +228,12 @@ def _add_cell(record: Record, name: str, cell: str, source: Source) -> None:
     if not name or not text:
         return
     if name in source.columns and isinstance(cell, _Date) and not name.endswith("date"):
-        raise source.bad(f"{name!r} has become a date ({text}); format the column as text and type it again", record)
+        raise source.invalid(
+            f"{name!r} has become a date ({text}); format the column as text and type it again", record
+        )
     if name in source.columns and isinstance(cell, _Formula):
         what = f"{name!r} is a formula without a value ({quote(text)}); store it as text, or open and save the workbook"
-        raise source.bad(what, record)
+        raise source.invalid(what, record)
     first_text = record.data.setdefault(name, text)  # of two columns with one name, the first is kept
     if first_text != text and name in source.columns:
-        raise source.bad(f"two columns are called {name!r}, and they differ; remove or rename one", record)
+        raise source.invalid(f"two columns are called {name!r}, and they differ; remove or rename one", record)

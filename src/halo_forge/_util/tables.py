@@ -20,7 +20,7 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
         from pyarrow import ipc, parquet
     except ImportError:
         what = "a Parquet or Arrow file, and pyarrow is missing; run"
-        raise source.bad(f"{what}: {pip_install('halo-forge[parquet]')}") from None
+        raise source.invalid(f"{what}: {pip_install('halo-forge[parquet]')}") from None
     magic = file.read(len(_ARROW))  # the longest of `MAGIC`
     number = 0
     file.seek(0)
@@ -40,7 +40,7 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
                     number += 1
                     yield Record(number, without_null(row), unit="row", size=row_bytes)
     except (pyarrow.ArrowException, OSError) as error:
-        raise source.bad(f"the table is cut off or damaged ({first_line(error)}); fetch or save it again") from None
+        raise source.invalid(f"the table is cut off or damaged ({first_line(error)}); fetch or save it again") from None
 
 
 def _batches(table: Any) -> Iterator[Any]:

@@ -57,7 +57,7 @@ class Checkpoint:
     adapters: tuple[Path, ...] = ()  # directories of adapters, in the order in which they are applied
 
     @property
-    def top(self) -> Path:
+    def path(self) -> Path:
         """The directory that the user named as the model: that of the last LoRA adapter, or else of the base model."""
         return self.adapters[-1] if self.adapters else self.base
 
@@ -74,7 +74,7 @@ class Checkpoint:
     def stages(self) -> tuple[str, ...]:
         """An id for each stage of the model's training, from the untrained model to this one; empty if not recorded."""
         try:
-            recorded = json.loads((self.top / STYLE_FILE).read_bytes())[STAGES_KEY]
+            recorded = json.loads((self.path / STYLE_FILE).read_bytes())[STAGES_KEY]
         except (OSError, ValueError, LookupError, TypeError):  # `trained_style` reports a damaged file
             return ()
         return tuple(map(str, recorded)) if isinstance(recorded, list) else ()

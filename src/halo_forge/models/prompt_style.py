@@ -132,7 +132,7 @@ def directory_evidence(
 
 def trained_style(weights: Checkpoint) -> PromptStyle | None:
     """The prompts with which halo-forge has trained a model; ``None`` for any other model."""
-    file = weights.top / STYLE_FILE
+    file = weights.path / STYLE_FILE
     try:
         style = PromptStyle(json.loads(file.read_bytes())[STYLE_KEY])
     except FileNotFoundError:

@@ -227,7 +227,7 @@ class _SetBuilder:
         if problem.id in self.places and form.repeats_ids:
             problem = replace(problem, id=f"{problem.id}@{record.number}")
         if (other := self.places.get(problem.id)) is not None:
-            raise self._source.bad(f"the id {quote(problem.id)} is that of {other} too; make it unique", record)
+            raise self._source.invalid(f"the id {quote(problem.id)} is that of {other} too; make it unique", record)
         self.places[problem.id] = record.place
         self.problems[position] = self._spill.store(problem) if spills else problem
         if id(form) not in self._findings:
@@ -238,11 +238,11 @@ class _SetBuilder:
     def problem_set(self, name: str, origin: str, limits: Limits) -> ProblemSet:
         problems, notes = tuple(self.problems.values()), list(self._source.notes)
         if not problems and self.untested:
-            raise self._source.bad(
+            raise self._source.invalid(
                 "no row has tests that can be read; docs/reference/datasets.md lists the shapes that can"
             )
         if not problems:
-            raise self._source.bad("there is no problem in it; write one JSON object a line, each with a 'prompt'")
+            raise self._source.invalid("there is no problem in it; write one JSON object a line, each with a 'prompt'")
         if self.is_read_whole and all(problem.fault is not None for problem in problems):
             raise self._source.error(str(problems[0].fault))
         if self.untested:
@@ -268,7 +268,7 @@ def read_problem(record: Record, form: Format, source: Source) -> Problem:
     """The problem that a record describes, with its invalid characters replaced. Raises `source`'s error if invalid."""
     if isinstance(suffix := record.data.get("suffix"), str) and suffix and "suffix" not in form.keys:
         what = "'suffix' makes this a fill-in-the-middle problem, which needs halo-forge's own keys or HumanEval's"
-        raise source.bad(f"{what}; if the key means something else, rename it", record)
+        raise source.invalid(f"{what}; if the key means something else, rename it", record)
     if "suffix" in form.keys and "suffix" in record.columns:  # in a spreadsheet, an empty cell is an empty suffix
         record = replace(record, data={"suffix": ""} | record.data)
     if new_key_by_old := form.renamed(record.data):

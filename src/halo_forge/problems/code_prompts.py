@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 
 from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject
-from halo_forge.types.languages import ENDINGS, Language
+from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 
 _MAX_CHARACTERS = 200_000  # longer prompts are not parsed
 _FUNCTION_NODES = (ast.FunctionDef, ast.AsyncFunctionDef)
@@ -40,7 +40,7 @@ def language_of_code(prompt: str, row: JSONObject) -> Language | None:
         return None
     match row:
         case {"metadata": {"file": str(path)}}:  # CrossCodeEval names the file that the prompt is the start of
-            return ENDINGS.get(PurePosixPath(path).suffix.removeprefix("."))
+            return LANGUAGE_BY_EXTENSION.get(PurePosixPath(path).suffix.removeprefix("."))
     return Language.PYTHON if _PYTHON_LINE.search(prompt) and not _MENTIONS_CPP.search(prompt) else None
 
 

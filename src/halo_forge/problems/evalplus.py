@@ -142,11 +142,11 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
         return problem
     name = problem.entry_point if loop["function"] in _PLACEHOLDERS else loop["function"]
     if name is None:
-        raise source.bad("which function is tested can't be told from 'test' or 'test_list'; correct them", record)
+        raise source.invalid("which function is tested can't be told from 'test' or 'test_list'; correct them", record)
     results = loop["results"]
     if results is None:  # pass the reference solution's source instead, which then computes them
         if problem.solution is None:
-            fault = source.bad("neither results in 'test' nor a reference solution; add one of them", record)
+            fault = source.invalid("neither results in 'test' nor a reference solution; add one of them", record)
             return replace(problem, fault=str(fault))
         results = repr(problem.program_of(problem.solution) if problem.prompt_is_code else problem.solution)
     inputs, task = loop["inputs"], number_in_mbpp(problem.id)

@@ -99,7 +99,7 @@ def checked(model: type[Model], record: Record, source: Source) -> Model:
             message += "" if similar is None else f" (is {quote(similar)} meant to be it?)"
         if first_error["type"] in ("int_type", "float_type") and isinstance(text := first_error["input"], str):
             message += f" ({quote(text)}); write it without units and without a separator of thousands"
-        raise source.bad(message, record) from None
+        raise source.invalid(message, record) from None
 
 
 def _with_parsed_cells(record: Record, error: ValidationError) -> JSONObject:

@@ -17,7 +17,7 @@ _TEMPLATE_START = re.compile(r"\s*(?:<[^<>\s]{0,3}(?:fim|code_prefix)[^<>\s]*>|<
 def with_suffix(problem: Problem, suffix: str, record: Record, source: Source) -> Problem:
     """Turn a problem into a fill-in-the-middle one. Problems with the same `Problem.concept` form a group."""
     if token := _TEMPLATE_START.match(problem.prompt):  # a trainer may pass the templated prompt to a reward function
-        raise source.bad(
+        raise source.invalid(
             f"'prompt' starts with {quote(token[0])}; put the plain code before the gap in 'prefix'", record
         )
     return replace(

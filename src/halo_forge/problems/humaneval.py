@@ -58,7 +58,7 @@ def load() -> ProblemSet:
         version = metadata.version(PACKAGE)
         gzip_file = (resources.files("human_eval") / "data" / "HumanEval.jsonl.gz").open("rb")
     except (ImportError, OSError):  # metadata.version raises a subclass of ImportError
-        raise source.bad(f"its data file is not there; install it with: pip install {PACKAGE}") from None
+        raise source.invalid(f"its data file is not there; install it with: pip install {PACKAGE}") from None
     with gzip_file, gzip.GzipFile(fileobj=gzip_file) as stream:
         return build_set(NAME, f"{PACKAGE} {version}", read_records(stream, source), FORMAT, source)
 
@@ -66,7 +66,7 @@ def load() -> ProblemSet:
 def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     if not defines_check(fields.test):
-        raise source.bad("'test' does not define check(candidate); correct the suite", record)
+        raise source.invalid("'test' does not define check(candidate); correct the suite", record)
     is_code = not is_prose(fields.prompt)  # other tools use these keys for natural-language requests too
     problem = Problem(
         id=fields.task_id,

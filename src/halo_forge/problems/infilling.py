@@ -37,7 +37,7 @@ def load(name: str, selection: Selection) -> ProblemSet:
     _, colon, requested_variant = name.partition(":")
     variant = requested_variant if colon else next(iter(VARIANTS))
     if variant not in VARIANTS:
-        raise source.bad(f"it has no variant {quote(variant)}; there are: {', '.join(VARIANTS)}")
+        raise source.invalid(f"it has no variant {quote(variant)}; there are: {', '.join(VARIANTS)}")
     file = _PINNED.root(source) / "data" / f"HumanEval-{VARIANTS[variant]}.jsonl.gz"
     with open_file(str(file), source) as stream:
         records = read_records(stream, source)

@@ -140,7 +140,7 @@ def to_problem(record: Record, source: Source) -> Problem:
     if fields.expected_output is not None or fields.stdin is not None:
         cases = [Case(fields.stdin or "", fields.expected_output or "")]
     if (contradiction := _find_contradiction(fields, language)) is not None:
-        raise source.bad(contradiction, record)
+        raise source.invalid(contradiction, record)
     checker, interactor = _checkers(fields, record, source)
     problem = Problem(
         id=positional_id(record) if fields.id is None else fields.id,
@@ -175,7 +175,7 @@ def to_problem(record: Record, source: Source) -> Problem:
             return with_masked_function(problem, fields.repo_function, load_tree(fields.repo_function.tree, source))
         return problem if fields.project is None else read_project(problem, fields.project, source)
     except ValueError as error:
-        raise source.bad(str(error), record) from None
+        raise source.invalid(str(error), record) from None
 
 
 def _language(fields: ProblemRecord, record: Record, source: Source) -> Language:
@@ -184,7 +184,7 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
         headers_last = sorted(extensions, key=lambda extension: extension == "h")  # both C and C++ have headers
         languages = [NAMES[extension] for extension in headers_last if extension in NAMES]
         if not languages:
-            raise source.bad("the extensions of 'project.editable' show no language; add 'language'", record)
+            raise source.invalid("the extensions of 'project.editable' show no language; add 'language'", record)
         return languages[0]
     if fields.language is None and (fields.tests is not None or fields.repo_function is not None):
         return Language.PYTHON
@@ -194,7 +194,9 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
     if language is None:
         suggestion = closest(fields.language, NAMES)
         advice = "use" if suggestion is None else f"did you mean {quote(suggestion)}? Use"
-        raise source.bad(f"unknown language {quote(fields.language)}; {advice} one of: {', '.join(Language)}", record)
+        raise source.invalid(
+            f"unknown language {quote(fields.language)}; {advice} one of: {', '.join(Language)}", record
+        )
     return language
 
 
@@ -291,9 +293,9 @@ def _checkers(fields: ProblemRecord, record: Record, source: Source) -> tuple[Ch
         checker = None if fields.checker is None else read_checker("checker", fields.checker)
         interactor = None if fields.interactor is None else read_checker("interactor", fields.interactor)
     except ValueError as error:
-        raise source.bad(str(error), record) from None
+        raise source.invalid(str(error), record) from None
     if checker is not None and interactor is not None and interactor.convention is not Convention.TESTLIB:
-        raise source.bad("only an interactor of testlib writes something for a 'checker'; remove that", record)
+        raise source.invalid("only an interactor of testlib writes something for a 'checker'; remove that", record)
     return checker, interactor
 
 
@@ -305,7 +307,7 @@ def _comparison(fields: ProblemRecord, record: Record, source: Source) -> Output
         relative_tolerance = 0.0 if match is Match.NUMERIC else tolerance  # `Match.NUMERIC` does not read it
         return OutputComparison(match, tolerance, case_sensitive, relative_tolerance)
     if fields.tolerance is not None:
-        raise source.bad("'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them", record)
+        raise source.invalid("'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them", record)
     return OutputComparison(match, case_sensitive=case_sensitive)
 
 
@@ -315,7 +317,7 @@ def _to_enum(
     if value is None:
         return default
     if value.strip().lower() not in list(kind):
-        raise source.bad(f"unknown {key} {quote(value)}; use one of: {', '.join(kind)}", record)
+        raise source.invalid(f"unknown {key} {quote(value)}; use one of: {', '.join(kind)}", record)
     return kind(value.strip().lower())
 
 

@@ -92,7 +92,7 @@ def to_problem(record: Record, source: Source) -> Problem:
 def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
     tests = [*_read_tests("public_test_cases", record, source), *_read_tests("private_test_cases", record, source)]
     if not tests:
-        raise source.bad("there is no test in 'public_test_cases' or 'private_test_cases'; add one", record)
+        raise source.invalid("there is no test in 'public_test_cases' or 'private_test_cases'; add one", record)
     metadata = _decode_field("metadata", record, source)
     function = checked(MetadataRecord, _nested_record(metadata or {}, "metadata", record, source), source).func_name
     if function is not None:
@@ -101,7 +101,9 @@ def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
                 for line in [*test.input.split("\n"), test.output]:
                     json.loads(line, parse_int=str)  # only to validate it; int would limit the number of digits
             except (ValueError, RecursionError):
-                raise source.bad("a test of a function is not JSON, one argument a line; correct it", record) from None
+                raise source.invalid(
+                    "a test of a function is not JSON, one argument a line; correct it", record
+                ) from None
         setup = (
             '_agrees = _helper["agrees"]',
             f"try: _function = Solution().{function}",
@@ -118,7 +120,7 @@ def _read_tests(key: str, record: Record, source: Source) -> Iterator[TestCaseRe
     if value is None:
         return
     if not isinstance(value, list):
-        raise source.bad(f"{key!r} must be a list of tests; correct it", record)
+        raise source.invalid(f"{key!r} must be a list of tests; correct it", record)
     for test in value:
         yield checked(TestCaseRecord, _nested_record(test, f"a test of {key!r}", record, source), source)
 
@@ -126,7 +128,7 @@ def _read_tests(key: str, record: Record, source: Source) -> Iterator[TestCaseRe
 def _nested_record(value: Any, name: str, record: Record, source: Source) -> Record:
     """Wrap a JSON object nested in `record` as a `Record`, so that its errors cite the same place in the file."""
     if not isinstance(value, dict):
-        raise source.bad(f"{name} must be an object; correct it", record)
+        raise source.invalid(f"{name} must be an object; correct it", record)
     return Record(record.number, value, record.unit)
 
 
@@ -138,14 +140,14 @@ def _decode_field(key: str, record: Record, source: Source) -> Any:
     try:
         return json.loads(value)
     except RecursionError:
-        raise source.bad(f"{key!r} is nested too deeply; make it flatter", record) from None
+        raise source.invalid(f"{key!r} is nested too deeply; make it flatter", record) from None
     except ValueError:
         pass
     try:
         return json.loads(unpickle(value))
     except (ValueError, TypeError, RecursionError):
         message = f"{key!r} is neither JSON nor a zipped pickle of JSON in base64; fetch the file again"
-        raise source.bad(message, record) from None
+        raise source.invalid(message, record) from None
 
 
 FORMAT = Format(

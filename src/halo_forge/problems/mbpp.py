@@ -51,7 +51,7 @@ def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(MbppRecord, record, source)
     task = fields.prompt if fields.text is None else fields.text
     if task is None:
-        raise source.bad("neither 'text' nor 'prompt'; add what the model is asked", record)
+        raise source.invalid("neither 'text' nor 'prompt'; add what the model is asked", record)
     setup = list(fields.test_imports or [])
     if fields.test_setup_code:
         setup.append(fields.test_setup_code)

@@ -40,10 +40,10 @@ def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(MultiplERecord, record, source)
     if fields.language not in LANGUAGES:
         message = f"MultiPL-E's {quote(fields.language)} cannot be judged; these can: {', '.join(sorted(LANGUAGES))}"
-        raise source.bad(message, record)
+        raise source.invalid(message, record)
     entry_point = _entry_point(fields.name, fields.prompt)
     if entry_point is None and LANGUAGES[fields.language] is Language.BASH:
-        raise source.bad("no function of the prompt has the name after the number in 'name'; correct it", record)
+        raise source.invalid("no function of the prompt has the name after the number in 'name'; correct it", record)
     return Problem(
         id=fields.name,
         prompt=fields.prompt,

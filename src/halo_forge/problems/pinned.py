@@ -37,7 +37,7 @@ class PinnedRepository:
         """The directory of its files in the cache. Raises `ProblemFileError` if they can't be fetched."""
 
         def failure(cache: Path, error: OSError) -> Exception:
-            return source.bad(f"{cache}: {error.strerror or error}")
+            return source.invalid(f"{cache}: {error.strerror or error}")
 
         return cached_directory("sets", self.digest, self._fetch, failure, self.name)
 

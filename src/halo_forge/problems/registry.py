@@ -64,9 +64,9 @@ def _plugin_set(name: str) -> ProblemSet | None:
     except Exception as error:
         raise _failure(entry, error, source) from error
     if not isinstance(loaded, ProblemSet) or not loaded.problems:
-        raise source.bad(f"the plug-in {entry.value} gave no problems; ask its author")
+        raise source.invalid(f"the plug-in {entry.value} gave no problems; ask its author")
     if len({problem.id for problem in loaded.problems}) < len(loaded.problems):
-        raise source.bad(f"the plug-in {entry.value} uses an id twice; ask its author")
+        raise source.invalid(f"the plug-in {entry.value} uses an id twice; ask its author")
     return loaded
 
 
@@ -92,13 +92,13 @@ def _convert_with_plugin(entry: metadata.EntryPoint, form: Format, record: Recor
     except Exception as error:
         raise _failure(entry, error, source, record) from error
     if not isinstance(problem, Problem):
-        raise source.bad(f"the plug-in {entry.value} made no problem of it; ask its author", record)
+        raise source.invalid(f"the plug-in {entry.value} made no problem of it; ask its author", record)
     return problem
 
 
 def _failure(entry: metadata.EntryPoint, error: Exception, source: Source, record: Record | None = None) -> UserError:
     message = f"the plug-in {entry.value} failed: {type(error).__name__} {quote(str(error))}; ask its author"
-    return source.bad(message, record)
+    return source.invalid(message, record)
 
 
 def _load_demo(name: str, file: str) -> ProblemSet:

@@ -201,7 +201,7 @@ def _reject_misnamed_test_keys(record: Record) -> None:
         intended_key = findings.similar(key)
         if intended_key in jsonl.FORMAT.tests or (is_test_key_name(key) and not isinstance(record.data[key], bool)):
             advice = f"did you mean {quote(intended_key or 'tests')}? Without tests, every answer that compiles passes"
-            raise _SOURCE.bad(f"{quote(key)} is not a key; {advice}", record)
+            raise _SOURCE.invalid(f"{quote(key)} is not a key; {advice}", record)
 
 
 def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JSONObject:

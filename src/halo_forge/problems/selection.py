@@ -125,7 +125,7 @@ class Selector:
         if not chosen:
             first = min(self._dates)
             last = max(self._dates)
-            raise self._source.bad(f"no problem is of these dates; they go from {first} to {last}")
+            raise self._source.invalid(f"no problem is of these dates; they go from {first} to {last}")
         return chosen
 
     def _rank(self, position: int) -> int:
@@ -139,7 +139,7 @@ class Selector:
         data = {} if record is None else record.data
         key = next((key for key in DATE_KEYS if data.get(key) is not None), None)
         if key is None:
-            raise self._source.bad(f"no date in {DATE_KEYS[0]!r}; leave --since and --until out", record)
+            raise self._source.invalid(f"no date in {DATE_KEYS[0]!r}; leave --since and --until out", record)
         value = data[key]
         try:
             if isinstance(value, int | float):
@@ -148,4 +148,6 @@ class Selector:
             without_time = str(value).strip()[: len("2025-01-31")]
             return date.fromisoformat(without_time)
         except (ValueError, OverflowError, OSError):
-            raise self._source.bad(f"{key!r} is no date: {quote(str(value))}; write it as 2025-01-31", record) from None
+            raise self._source.invalid(
+                f"{key!r} is no date: {quote(str(value))}; write it as 2025-01-31", record
+            ) from None

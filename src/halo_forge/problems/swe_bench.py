@@ -73,7 +73,9 @@ class InstanceRecord(StrictRecord):
 def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(InstanceRecord, record, source)
     if fields.eval_type not in (None, _EVAL_TYPE):
-        raise source.bad(f"'eval_type' is {quote(str(fields.eval_type))}; only '{_EVAL_TYPE}' can be judged", record)
+        raise source.invalid(
+            f"'eval_type' is {quote(str(fields.eval_type))}; only '{_EVAL_TYPE}' can be judged", record
+        )
     try:
         instance = Instance(
             name=fields.instance_id,
@@ -91,9 +93,9 @@ def to_problem(record: Record, source: Source) -> Problem:
         if instance.environment is not None:
             read_pins(instance.environment, instance.repository)
     except ValueError as error:
-        raise source.bad(str(error), record) from None
+        raise source.invalid(str(error), record) from None
     except DependencyError as error:
-        raise source.bad(f"'environment': {error}", record) from None
+        raise source.invalid(f"'environment': {error}", record) from None
     return Problem(
         id=instance.name,
         prompt=fields.problem_statement,
@@ -117,7 +119,7 @@ def records(name: str, source: Source) -> Iterator[Record]:
     try:
         content = official_clone(RECORDS_COMMIT).read(RECORDS_COMMIT, SETS[name].path)
     except DependencyError as error:
-        raise source.bad(str(error)) from error
+        raise source.invalid(str(error)) from error
     return read_records(io.BufferedReader(io.BytesIO(content)), source)
 
 

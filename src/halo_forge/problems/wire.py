@@ -13,7 +13,7 @@ from pydantic import Base64Bytes, BaseModel, ConfigDict, field_validator
 
 from halo_forge.errors import JudgeError, UserError
 from halo_forge.types import JSONObject, Problem
-from halo_forge.types.project import Project, Roles, Tree, is_inside
+from halo_forge.types.project import Project, Roles, Tree, is_safe_relative_path
 
 
 def to_wire(problem: Problem) -> JSONObject:
@@ -68,6 +68,6 @@ class WireProblem(BaseModel):
         if self.problem.project is None:
             return self.problem
         project = replace(self.problem.project, tree=Tree(self.tree, self.executable))
-        if not all(map(is_inside, (*project.paths(), *project.reference))):
+        if not all(map(is_safe_relative_path, (*project.paths(), *project.reference))):
             raise UserError("the project has a file whose path is not inside it")
         return replace(self.problem, project=project)

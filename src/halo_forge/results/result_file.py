@@ -50,22 +50,24 @@ def parse_object(text: str, source: Source) -> JSONObject:
         advice = "name a result file of halo-forge, or a NAME_results.jsonl"
         if isinstance(error, json.JSONDecodeError) and trailing_comma(error) is not None:
             advice = "remove it"
-        raise source.bad(f"not JSON ({describe_json_error(error)}); {advice}") from None
+        raise source.invalid(f"not JSON ({describe_json_error(error)}); {advice}") from None
     if not isinstance(data, dict):
-        raise source.bad(f"{json_type(data)}, where a result (a JSON object) is needed; name a result file")
+        raise source.invalid(f"{json_type(data)}, where a result (a JSON object) is needed; name a result file")
     return data
 
 
 def read_result(data: JSONObject, source: Source) -> Result:
     """Validate a JSON object as a result."""
     if _RESULT_KEY not in data:
-        raise source.bad(f"not a result: it has no {quote(_RESULT_KEY)}; name a file that benchmark run or score wrote")
+        raise source.invalid(
+            f"not a result: it has no {quote(_RESULT_KEY)}; name a file that benchmark run or score wrote"
+        )
     try:
         result = Result.model_validate({**data, "path": source.name, "name": source.name})
     except ValidationError as error:
-        raise source.bad(f"{error_message(error)}; correct it, or run its command again") from None
+        raise source.invalid(f"{error_message(error)}; correct it, or run its command again") from None
     if result.problems is not None and not result.problems:
-        raise source.bad("'problems' is empty: no sample was judged; run its command again")
+        raise source.invalid("'problems' is empty: no sample was judged; run its command again")
     return result
 
 
@@ -102,7 +104,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
             tally.first_index, tally.first_passed = position, passed
         tally.compiled = _add_if_known(tally.compiled, record.data.get("compiled"))
     if not tallies:
-        raise source.bad("it has no judged sample; name a NAME_results.jsonl, or a result file")
+        raise source.invalid("it has no judged sample; name a NAME_results.jsonl, or a result file")
     return Result(
         path=source.name,
         name=source.name,
@@ -124,8 +126,8 @@ def _read_problem_id(record: Record, source: Source) -> str:
             name = record.data[key]
             if isinstance(name, str) and name.isprintable():
                 return name
-            raise source.bad(f"'{key}' must be a string of one line, not {json_type(name)}; correct it", record)
-    raise source.bad(
+            raise source.invalid(f"'{key}' must be a string of one line, not {json_type(name)}; correct it", record)
+    raise source.invalid(
         "no 'task_id', so this is not a judged sample; name a NAME_results.jsonl, or a result file", record
     )
 
@@ -134,17 +136,17 @@ def _read_passed(record: Record, source: Source) -> bool | None:
     if record.data.get("outcome") == Outcome.JUDGE_ERROR:
         return None
     if "passed" not in record.data:
-        raise source.bad("no 'passed': these samples are not judged; benchmark score does that", record)
+        raise source.invalid("no 'passed': these samples are not judged; benchmark score does that", record)
     passed = record.data["passed"]
     if passed is None or isinstance(passed, bool):
         return passed
-    raise source.bad(f"'passed' must be true, false or null, not {json_type(passed)}; correct it", record)
+    raise source.invalid(f"'passed' must be true, false or null, not {json_type(passed)}; correct it", record)
 
 
 def _judge_revision(record: Record, source: Source) -> int:
     revision = record.data.get("judge_revision", UNRECORDED_REVISION)
     if type(revision) is not int or not 0 <= revision < _MAX_REVISION:
-        raise source.bad("'judge_revision' must be a small whole number; correct it", record)
+        raise source.invalid("'judge_revision' must be a small whole number; correct it", record)
     return revision
 
 

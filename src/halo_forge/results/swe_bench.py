@@ -111,13 +111,13 @@ def read_report(data: JSONObject, source: Source) -> Result:
     def ids(key: str) -> list[str]:
         names = data.get(key) or []
         if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
-            raise source.bad(f"'{key}' must be a list of instance ids; name the report as the grader wrote it")
+            raise source.invalid(f"'{key}' must be a list of instance ids; name the report as the grader wrote it")
         return names
 
     verdicts = {name: False for key in failed_keys for name in ids(key)}
     verdicts |= dict.fromkeys(ids(resolved_key), True)
     if not verdicts:
-        raise source.bad("the report names no instance; name another one")
+        raise source.invalid("the report names no instance; name another one")
     return _result(source.name, verdicts, kind)
 
 
@@ -132,7 +132,7 @@ def read_logs(folder: str) -> Result | None:
             data = parse_object(read_text(stream, source), source)
         report = data.get(file.parent.name, data)  # {"INSTANCE": {"resolved": …}}, or only the inner object
         if not isinstance(report, dict) or not isinstance(report.get("resolved"), bool):
-            raise source.bad("'resolved' must be true or false; name the folder of the grader's logs")
+            raise source.invalid("'resolved' must be true or false; name the folder of the grader's logs")
         verdicts[file.parent.name] = report["resolved"]
     # The grader writes no report for an empty patch, or for one that can't be applied.
     return _result(folder, verdicts, _LISTS_RESOLVED) if verdicts else None

@@ -165,7 +165,7 @@ def read_data(name: str, tokenizer: PromptTokenizer, max_length: int, cancel: th
         with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
             all_encoded = reader.read(read_records(stream, source), cancel)
     if not all_encoded.examples:
-        raise source.bad("there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'")
+        raise source.invalid("there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'")
     return all_encoded
 
 
@@ -175,7 +175,9 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
     try:
         data = datasets.load_dataset(name, split="train")
     except Exception as error:  # the library passes on any exception of its own dependencies
-        raise source.bad(f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file") from error
+        raise source.invalid(
+            f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file"
+        ) from error
     for number, row in enumerate(data, start=1):
         yield Record(number, {key: value for key, value in row.items() if value is not None}, unit="row")
 
@@ -198,7 +200,7 @@ class _Reader:
             length = encoded.longest
             if length > self.max_length:
                 what = f"an answer has {length} tokens with its prompt, and the model was made for {self.max_length}"
-                raise self.source.bad(f"{what}; leave it out", record)
+                raise self.source.invalid(f"{what}; leave it out", record)
             all_encoded.add(encoded)
         return all_encoded
 
@@ -206,7 +208,7 @@ class _Reader:
         data = checked(PairRecord, record, self.source)
         if data.prompt is None or data.completion is None:
             missing = "completion" if data.prompt is not None else "prompt"
-            raise self.source.bad(f"'{missing}' is missing; give 'prompt' and 'completion', or 'messages'", record)
+            raise self.source.invalid(f"'{missing}' is missing; give 'prompt' and 'completion', or 'messages'", record)
         if self.tokenizer.style is PromptStyle.CHAT:
             prompt = self.tokenizer.encode_messages([{"role": "user", "content": data.prompt}], self.source.at(record))
         else:
@@ -217,20 +219,20 @@ class _Reader:
         data = checked(ConversationRecord, record, self.source)
         if self.tokenizer.style is not PromptStyle.CHAT:
             what = "'messages' need a chat model, and this is a base model; give 'prompt' and 'completion'"
-            raise self.source.bad(what, record)
+            raise self.source.invalid(what, record)
         for position, message in enumerate(data.messages):
             if message.tool_calls and message.role != "assistant":
-                raise self.source.bad(f"'messages[{position}]' has tool calls; give it the role assistant", record)
+                raise self.source.invalid(f"'messages[{position}]' has tool calls; give it the role assistant", record)
             if message.tool_calls and not data.tools:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
-                raise self.source.bad(f"{what}; add the definitions that the model is to get in its prompt", record)
+                raise self.source.invalid(f"{what}; add the definitions that the model is to get in its prompt", record)
         messages = [message.for_template() for message in data.messages]
         answers = self._answer_positions(data.messages, record)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         try:
             return encode_conversation(self.tokenizer, conversation)
         except Unlearnable as error:
-            raise self.source.bad(str(error), record) from None
+            raise self.source.invalid(str(error), record) from None
 
     def _answer_positions(self, messages: list[MessageRecord], record: Record) -> list[int]:
         answers = [
@@ -238,10 +240,10 @@ class _Reader:
         ]
         if not answers:
             what = "no message is an answer (an assistant message after another one); add one, or leave the line out"
-            raise self.source.bad(what, record)
+            raise self.source.invalid(what, record)
         learned_positions = [position for position in answers if messages[position].weight]
         for position in learned_positions:
             if not (messages[position].content.strip() or messages[position].tool_calls):
                 what = f"'messages[{position}].content' is empty, where an answer is to be learned; fill it"
-                raise self.source.bad(what, record)
+                raise self.source.invalid(what, record)
         return learned_positions

@@ -100,7 +100,7 @@ NAMES = {
 }
 """Every name and file extension of a language, in lower case."""
 
-ENDINGS = {
+LANGUAGE_BY_EXTENSION = {
     extension: language
     for language in Language
     for extension in (language.info.extension, *language.info.other_extensions)

@@ -237,7 +237,7 @@ class Project(Work):
         """Whether an answer may write this file."""
         if self.commit is not None and self.commit.roles.comes_with_tests(path):
             return False
-        return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
+        return is_safe_relative_path(path) and any(matches(path, pattern) for pattern in self.editable)
 
     def is_visible(self, path: str) -> bool:
         """Whether this file is in an agent's workspace."""
@@ -334,7 +334,7 @@ def comes_with_tests(path: str) -> bool:
     return is_test_file(path) or _TEST_SETUP.search(path) is not None
 
 
-def is_inside(path: str) -> bool:
+def is_safe_relative_path(path: str) -> bool:
     """Whether `path` is a normalized relative path that stays inside its directory: no ``..``, ``.`` or ``//``."""
     names = path.split("/")
     # File systems allow at most 255 bytes in a name.

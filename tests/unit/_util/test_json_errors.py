@@ -26,7 +26,7 @@ SOURCE = Source("f.json", UserError)
 )
 def test_the_message_names_the_fault_and_its_place(text: str, message: str) -> None:
     with pytest.raises(UserError) as raised:
-        list(read_items(io.BytesIO(text.encode()), SOURCE, allows_spread=True))
+        list(read_items(io.BytesIO(text.encode()), SOURCE, allows_multiline_object=True))
     assert str(raised.value).endswith(message)
 
 

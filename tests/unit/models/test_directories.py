@@ -34,7 +34,7 @@ def test_adapters_are_followed_to_the_base(tmp_path: Path) -> None:
     second = adapter(tmp_path / "second", "../first")
     found = resolve(second, no_hub)
     assert (found.base, [path.name for path in found.adapters]) == (base, ["first", "second"])
-    assert found.top == second
+    assert found.path == second
     assert resolve(base, no_hub) == Checkpoint(base)
 
 

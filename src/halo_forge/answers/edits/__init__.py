@@ -25,7 +25,7 @@ from halo_forge.answers.extract import MAX_CHARACTERS, THINKING_CUT, Refusal, ex
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import quote
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
-from halo_forge.types.project import Project, is_inside
+from halo_forge.types.project import Project, is_safe_relative_path
 
 _MAX_GUESSES = 20  # at most this many blocks without a clear file name are compared with an answer's edits
 _FILE_NAME = re.compile(r"^[^ ]+\.\w++$")  # one word with an extension, such as src/new.py
@@ -139,7 +139,7 @@ class _Editor:
     def resolve(self, name: str) -> str:
         """The path that a name stands for, such as ``src/a.py`` for ``a.py``; the name itself if that is not clear."""
         name = name.replace("\\", "/").removeprefix("./")
-        if name in self._paths or not is_inside(name) or self._project.is_editable(name):
+        if name in self._paths or not is_safe_relative_path(name) or self._project.is_editable(name):
             return name
         same_name = self._paths_by_basename.get(name.rpartition("/")[2], ())
         matches = [path for path in same_name if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
@@ -181,7 +181,7 @@ class _Editor:
             is_harmless = current is None or current.split() == change.text.split()
         else:
             is_harmless = current is None and isinstance(change, Patch) and change.creates
-        if not (is_harmless and is_inside(path)):
+        if not (is_harmless and is_safe_relative_path(path)):
             raise BadEdit(f"the answer changes {quote(path)}, but {self._editable_hint}")
 
     def _replace(self, path: str, text: str) -> bool:

@@ -22,7 +22,7 @@ from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies.installed.python import mapped_directories
 from halo_forge.tasks.function.jobs import is_test
 from halo_forge.tasks.function.originals import MANIFEST
-from halo_forge.types.project import Tree, is_inside
+from halo_forge.types.project import Tree, is_safe_relative_path
 from halo_forge.verifiers.python.interpreter import Interpreter
 
 MAX_FILE_MB = 16
@@ -143,6 +143,6 @@ def _why_withheld(root: Path, path: str, history: History) -> str | None:
     is_public = path in history.tracked or (is_test(path) and not history.tracked)  # tests may have dummy keys
     if any(is_secret(name) or (_MAY_BE_SECRET.fullmatch(name) and not is_public) for name in names):
         return "may be secret"
-    if not is_inside(path) or not real.is_relative_to(root) or not real.is_file():
+    if not is_safe_relative_path(path) or not real.is_relative_to(root) or not real.is_file():
         return "are no plain files of the repository"
     return f"have more than {MAX_FILE_MB} MB" if real.stat().st_size > MAX_FILE_MB * MEBIBYTE else None

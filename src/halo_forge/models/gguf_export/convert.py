@@ -57,15 +57,15 @@ def write_gguf(
         directory, file = weights.base, Path(temp_dir, "converted.gguf")
         if not is_merged:
             stage("merging the weights")
-            directory = _save_merged(weights, dtype, Path(temp_dir, short_name(weights.top)))
+            directory = _save_merged(weights, dtype, Path(temp_dir, short_name(weights.path)))
         stage(f"converting to {file_type}")
         try:
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
             options = [*_style_options(directory, Path(temp_dir)), *_mtp_options(directory, config)]
-            tools.convert(directory, file, file_type, f"{weights.top}: {error.reason}", options)
-            _check_output_layer(directory, file, weights.top)
-            _check_loads(file, weights.top)
+            tools.convert(directory, file, file_type, f"{weights.path}: {error.reason}", options)
+            _check_output_layer(directory, file, weights.path)
+            _check_loads(file, weights.path)
         if quantizes:
             stage(f"quantising to {quantization}")
             converted, file = file, Path(temp_dir, "quantized.gguf")
@@ -81,7 +81,7 @@ def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
     try:
         check_supported(weights.base, read_config(weights))
     except NeedsConverter as error:
-        tools.converter(f"{weights.top}: {error.reason}")
+        tools.converter(f"{weights.path}: {error.reason}")
 
 
 def _style_options(directory: Path, folder: Path) -> list[str]:
@@ -145,5 +145,5 @@ def _save_merged(weights: Checkpoint, dtype: str, directory: Path) -> Path:
 
     save_model(load(weights, "cpu", dtype), weights, directory)
     if weights.adapters:  # merged weights no longer show that they are fine-tuned
-        record_style(directory, read_prompt_tokenizer(weights, SamplingSettings(), weights.top).style)
+        record_style(directory, read_prompt_tokenizer(weights, SamplingSettings(), weights.path).style)
     return directory

@@ -26,7 +26,7 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.openvino.export import export_graph, export_obstacle
 from halo_forge.models.openvino.graph import Graph, PagedSlots, PrefilledBlocks
 from halo_forge.models.prompting import max_sequence_length
-from halo_forge.models.transformers.load import context_of, free_memory, read_config, read_prompt_tokenizer
+from halo_forge.models.transformers.load import context_of, read_config, read_prompt_tokenizer, usable_memory
 
 _MAX_SLOTS, _MAX_SLOTS_WITHOUT_AVX512 = 128, 64
 _KV_FRACTION = 0.2  # of the machine's memory, for the keys and values of all slots
@@ -96,7 +96,7 @@ class _OpenVinoDecoder:
     def slots(self, prompt: PrefilledBlocks) -> PagedSlots:
         if self._slots is not None:  # from an earlier call of `reply`
             self._slots.release()
-        memory_limit = int(_KV_FRACTION * free_memory("cpu") / (self._graph.bytes_per_token * self._max_length))
+        memory_limit = int(_KV_FRACTION * usable_memory("cpu") / (self._graph.bytes_per_token * self._max_length))
         return self._new_slots(min(max_slots(), max(1, memory_limit)) if self._slot_count is None else self._slot_count)
 
     def fewer_slots(self, count: int) -> PagedSlots:

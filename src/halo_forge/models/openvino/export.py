@@ -32,7 +32,7 @@ from transformers.modeling_utils import ALL_ATTENTION_FUNCTIONS
 from halo_forge._util.cache import cached_directory, evict
 from halo_forge.errors import EngineUnfit, first_line
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
-from halo_forge.models.transformers.load import can_load_as_floats, float32_bytes, free_memory, load, quantization_of
+from halo_forge.models.transformers.load import can_load_as_floats, float32_bytes, load, quantization_of, usable_memory
 from halo_forge.models.transformers.slots import unsupported_reason
 
 _log = logging.getLogger(__name__)
@@ -73,7 +73,7 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     rope_types = {str(part.get("rope_type", "default")) for part in (rope, *ropes_by_layer_type)}
     if dynamic_types := rope_types - _STATIC_ROPE_TYPES:
         return f"its positions change with the length of the text (rope {', '.join(sorted(dynamic_types))})"
-    if (size := float32_bytes(weights, config)) > _MAX_MEMORY_FRACTION * free_memory("cpu"):
+    if (size := float32_bytes(weights, config)) > _MAX_MEMORY_FRACTION * usable_memory("cpu"):
         return f"its weights take {size / 1e9:.0f} GB in float32"
     return None
 
@@ -88,7 +88,7 @@ def export_graph(weights: Checkpoint, sha256: str, run_graph: RunGraph) -> Path:
 
 
 def _export(weights: Checkpoint, run_graph: RunGraph, directory: Path) -> None:
-    _log.warning("exporting %s for OpenVINO, once", weights.top)
+    _log.warning("exporting %s for OpenVINO, once", weights.path)
     model = load(weights, "cpu", "float32")
     expected, tokens = _reference_logits(model)
     layer_count = _save_graph(model, directory)
@@ -97,7 +97,7 @@ def _export(weights: Checkpoint, run_graph: RunGraph, directory: Path) -> None:
     difference = (actual.log_softmax(-1) - expected.log_softmax(-1)).abs().max().item()
     if math.isnan(difference) or difference > _MAX_LOGPROB_ERROR:
         raise EngineUnfit(
-            f"engine openvino is wrong for {weights.top}: its log-probabilities are up to {difference:.2g} "
+            f"engine openvino is wrong for {weights.path}: its log-probabilities are up to {difference:.2g} "
             f"from torch's ({layer_count} layers)"
         )
     _evict_old_graphs(directory)

@@ -68,7 +68,7 @@ def read_urls(value: str, option: str) -> list[str]:
             urls = [line.strip() for line in read_text(stream, source).removeprefix("\ufeff").splitlines()]
         urls = [line for line in urls if line]
         if not urls:
-            raise source.bad(f"it is empty; {format_hint} on each line")
+            raise source.invalid(f"it is empty; {format_hint} on each line")
     else:
         source = Source(option, ModelError)
         urls = re.split(r"\s*,\s*(?=https?://)", value.strip(), flags=re.IGNORECASE)  # at each comma before a URL
@@ -78,7 +78,7 @@ def read_urls(value: str, option: str) -> list[str]:
         except ValueError:
             is_valid = False
         if not is_valid:
-            raise source.bad(f"an entry is not a server address; {format_hint}")  # not shown: may hold a password
+            raise source.invalid(f"an entry is not a server address; {format_hint}")  # not shown: may hold a password
     return urls
 
 

@@ -31,17 +31,17 @@ from halo_forge.models.transformers.load import (
     choose_device,
     choose_dtype,
     context_of,
-    free_memory,
     load,
     placement_on,
     read_config,
     read_prompt_tokenizer,
+    usable_memory,
 )
 from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlots, prefill, unsupported_reason
 
 _MAX_SLOTS = {"cpu": 64, "cuda": 256}
 _MIN_SHARED_TOKENS = 256  # a shorter prefix that is shared with the previous prompt is not reused
-_KV_FRACTION = 0.25  # of `free_memory` once the weights are loaded, for the keys and values of all slots
+_KV_FRACTION = 0.25  # of `usable_memory` once the weights are loaded, for the keys and values of all slots
 
 
 class TransformersEngine(DecoderEngine):
@@ -116,7 +116,7 @@ class _TorchDecoder:
         if self._slot_count is not None:
             return TorchSlots(self._model, self._slot_count)
         device = self._model.device.type
-        memory_limit = int(_KV_FRACTION * free_memory(device) / prompt.slot_bytes(self._max_length))
+        memory_limit = int(_KV_FRACTION * usable_memory(device) / prompt.slot_bytes(self._max_length))
         count = min(_MAX_SLOTS[device], max(1, memory_limit))
         return TorchSlots(self._model, count - count % ROWS if count > ROWS else count)
 

@@ -153,7 +153,7 @@ def choose_dtype(config: Any, weights: Checkpoint, device: str) -> str:
     """
     if device != "cpu":
         return stored_dtype_name(config)
-    return "float32" if float32_bytes(weights, config) <= _MAX_MEMORY_FRACTION * free_memory("cpu") else "bfloat16"
+    return "float32" if float32_bytes(weights, config) <= _MAX_MEMORY_FRACTION * usable_memory("cpu") else "bfloat16"
 
 
 def stored_dtype(config: Any) -> Any:
@@ -178,7 +178,7 @@ def float32_bytes(weights: Checkpoint, config: Any) -> float:
     return float(weight_bytes(weights.base) * torch.float32.itemsize / stored_dtype(config).itemsize)
 
 
-def free_memory(device: str) -> int:
+def usable_memory(device: str) -> int:
     """The bytes of memory by which a KV cache is sized: a GPU's free memory, or the machine's total memory."""
     if device == "cuda":
         return int(torch.cuda.mem_get_info()[0])
@@ -205,7 +205,7 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
     is_quantized = quantization_of(config) is not None
     dequantizes_on_load = is_quantized and _dequantizes_on_load(config)
     stays_quantized = is_quantized and keep_quantized and not weights.adapters
-    with _as_model_error(weights.top):
+    with _as_model_error(weights.path):
         if is_quantized and not stays_quantized:
             arguments = _dequantize_arguments(weights, config, dequantizes_on_load)
         elif stays_quantized or device != "cpu":  # straight to the GPU, which may have more memory than the machine

@@ -41,7 +41,6 @@ from halo_forge.models.transformers.load import (
     choose_device,
     choose_dtype,
     context_of,
-    free_memory,
     layer_names,
     placement_on,
     quantization_of,
@@ -50,6 +49,7 @@ from halo_forge.models.transformers.load import (
     stored_dtype_name,
     takes_images,
     tokenizer_directory,
+    usable_memory,
 )
 from halo_forge.models.vllm.process import EXIT_GRACE_S, VllmProcess, engine_options, options_for_retry, shown
 from halo_forge.types import FinishReason, JSONObject, thinking
@@ -104,7 +104,7 @@ class VllmEngine:
             **({"language_model_only": True} if takes_images(config) else {}),
             **user_options,
         }
-        self._adapter = str(weights.top) if weights.adapters else None
+        self._adapter = str(weights.path) if weights.adapters else None
         self.device = device
         self._fixed_options = set(user_options)  # options that `_start` must not change
         self._path = path
@@ -304,7 +304,7 @@ def _device_arguments(device: str, max_length: int, user_options: Mapping[str, A
         return arguments | {"max_model_len": _AUTO_LENGTH}
     length = user_options.get("max_model_len", max_length)
     if "gpu_memory_utilization" not in user_options:  # vLLM uses this name on a CPU too
-        arguments["kv_cache_memory_bytes"] = int(_KV_FRACTION * free_memory(device))
+        arguments["kv_cache_memory_bytes"] = int(_KV_FRACTION * usable_memory(device))
     return arguments | {
         "enforce_eager": True,  # compiling takes a minute or more at every start
         "enable_chunked_prefill": False,  # crashes with seeds, see the module's docstring
@@ -318,18 +318,18 @@ def _adapter_arguments(weights: Checkpoint, model_config: Any) -> JSONObject:
         return {}
     if len(weights.adapters) > 1:
         raise EngineUnfit(
-            f"{weights.top} is an adapter on an adapter, and vLLM takes one; merge one of them, or use "
+            f"{weights.path} is an adapter on an adapter, and vLLM takes one; merge one of them, or use "
             "--engine transformers"
         )
-    config = json.loads((weights.top / ADAPTER_FILE).read_bytes())
+    config = json.loads((weights.path / ADAPTER_FILE).read_bytes())
     pattern = config.get("rank_pattern")
     ranks = [config.get("r"), *(pattern.values() if isinstance(pattern, dict) else ())]
     if not all(isinstance(rank, int) and 1 <= rank <= _LORA_RANKS[-1] for rank in ranks):
-        raise EngineUnfit(f"{weights.top / ADAPTER_FILE}: the rank 'r' has to be 1 to {_LORA_RANKS[-1]} for vLLM")
-    layers = adapted_layers(weights.top)
+        raise EngineUnfit(f"{weights.path / ADAPTER_FILE}: the rank 'r' has to be 1 to {_LORA_RANKS[-1]} for vLLM")
+    layers = adapted_layers(weights.path)
     if unknown := sorted(layers - layer_names(weights, model_config)):
         raise EngineUnfit(
-            f"{weights.top}: vLLM would ignore the adapter's tensors for {len(unknown)} of {len(layers)} layers, "
+            f"{weights.path}: vLLM would ignore the adapter's tensors for {len(unknown)} of {len(layers)} layers, "
             f"because the model has no such names ({unknown[0]}, …); try --engine transformers"
         )
     return {"enable_lora": True, "max_loras": 1, "max_lora_rank": next(r for r in _LORA_RANKS if r >= max(ranks))}

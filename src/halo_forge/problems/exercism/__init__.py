@@ -44,7 +44,7 @@ def load(name: str, root: Path, source: Source, selection: Selection) -> Problem
     note = f"{note}: {', '.join(left_out)}"
     kept = [problem for problem in problems if problem.id not in left_out]
     if not kept:
-        raise source.bad(f"{note}; choose another one")
+        raise source.invalid(f"{note}; choose another one")
     # `build_set` applies the selection. The problems exist already, so its records are only their numbers.
     records = (Record(number, {}, "exercise") for number in range(1, len(kept) + 1))
     form = Format(keys=frozenset(), recognises=lambda _: False, to_problem=lambda record, _: kept[record.number - 1])

@@ -25,9 +25,9 @@ def load(name: str, selection: Selection) -> ProblemSet:
     _, colon, language_name = name.partition(":")
     language = NAMES.get(language_name.lower())
     if colon and language not in TRACKS:
-        raise source.bad(f"it has no language {quote(language_name)}; there are: {', '.join(TRACKS)}")
+        raise source.invalid(f"it has no language {quote(language_name)}; there are: {', '.join(TRACKS)}")
     root = _PINNED.root(source)
     problems = exercism.load(f"{NAME}-{language}" if colon else NAME, root / (language or ""), source, selection)
     if problems is None:
-        raise source.bad(f"its copy is damaged; delete {root}")
+        raise source.invalid(f"its copy is damaged; delete {root}")
     return replace(problems, revision=COMMIT)

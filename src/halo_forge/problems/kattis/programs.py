@@ -11,7 +11,7 @@ from halo_forge.errors import quote
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
-from halo_forge.types.languages import ENDINGS, Language
+from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 
 _OUTCOMES = {
     "AC": (Outcome.ACCEPTED,),
@@ -99,11 +99,11 @@ def _source_texts(package: Package, program: Path) -> dict[str, str]:
 
 def _language(name: str) -> Language | None:
     extension = Path(name).suffix[1:]
-    return Language.CPP if extension in ("C", "c++") else ENDINGS.get(extension)
+    return Language.CPP if extension in ("C", "c++") else LANGUAGE_BY_EXTENSION.get(extension)
 
 
 def _find_main_file(files: dict[str, str]) -> str | None:
-    sources = [name for name in files if Path(name).suffix[1:] in ENDINGS]
+    sources = [name for name in files if Path(name).suffix[1:] in LANGUAGE_BY_EXTENSION]
     named_main = (name for name in sources if Path(name).stem.lower() in ("main", "__main__"))
     with_main_function = (name for name in sources if _HAS_MAIN.search(files[name]))
     return next(named_main, None) or next(with_main_function, None) or next(iter(sources), None)

@@ -16,7 +16,7 @@ from halo_forge.problems.fields import ClosedRecord, Text
 from halo_forge.problems.projects.objects import Objects
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.types import Problem, SampleForm
-from halo_forge.types.project import Commit, Project, Roles, Tree, is_inside
+from halo_forge.types.project import Commit, Project, Roles, Tree, is_safe_relative_path
 
 SHOWS_TESTS = "shows_tests"
 """The key of `Problem.metadata` that marks a task whose workspace has the tests that judge it."""
@@ -56,7 +56,7 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
     """
     if unknown := sorted(set(fields.ecosystems) - ECOSYSTEMS.keys()):
         raise ValueError(f"{quote(unknown[0])} in 'repo_commit.ecosystems' is not one of: {', '.join(ECOSYSTEMS)}")
-    if not all(root == "." or is_inside(root) for root in fields.roots):
+    if not all(root == "." or is_safe_relative_path(root) for root in fields.roots):
         raise ValueError("'repo_commit.roots' has a path that is not inside the tree; write one like src")
     before, tested, after = map(objects.tree, (fields.before, fields.tested, fields.after))
     roles = Roles(tuple(fields.sources), tuple(fields.supplied))
@@ -81,9 +81,9 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
 
 def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: Commit) -> Project:
     """The project of a commit, without expected tests. An agent starts in `before`."""
-    hidden = differing(before, tested)
+    hidden = differing_paths(before, tested)
     old_test_files = {path: before.files[path] for path in hidden if path in before.files}
-    changed = differing(tested, after)
+    changed = differing_paths(tested, after)
     depth = max(path.count("/") for path in after.files) + 1 + _NEW_LEVELS
     return Project(
         tree=tested,
@@ -99,6 +99,6 @@ def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: C
     )
 
 
-def differing(tree: Tree, other: Tree) -> list[str]:
+def differing_paths(tree: Tree, other: Tree) -> list[str]:
     """The paths of the files that only one of the trees has, or that have another content in each."""
     return sorted(path for path in {*tree.files, *other.files} if tree.files.get(path) != other.files.get(path))

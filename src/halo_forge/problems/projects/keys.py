@@ -21,7 +21,7 @@ from halo_forge.problems.projects.tree import parent_directories, read_tree
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem
-from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_inside, matches
+from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_safe_relative_path, matches
 
 _ANSWER_FORMAT = (
     "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "
@@ -146,7 +146,9 @@ def load_tree(location: str | Path, source: Source) -> Tree:
 def _validate_paths(project: Project, shown: tuple[str, ...]) -> None:
     paths_by_key = {"editable": project.editable, "show": shown, "files": project.files, "reference": project.reference}
     for key, group in paths_by_key.items():
-        if (path := next((path for path in group if not is_inside(path) or "**" in path), None)) is not None:
+        if (
+            path := next((path for path in group if not is_safe_relative_path(path) or "**" in path), None)
+        ) is not None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is no path inside the project; write one like src/*.c")
     if (path := next((path for path in project.editable if "\\" in path), None)) is not None:  # no answer can name it
         raise ValueError(f"{quote(path)} in 'project.editable' has a backslash; write / between the names")

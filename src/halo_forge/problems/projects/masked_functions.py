@@ -19,7 +19,7 @@ from halo_forge.errors import quote
 from halo_forge.problems.fields import ClosedRecord, Text
 from halo_forge.problems.projects.keys import TextOrPath
 from halo_forge.types import Problem, SampleForm
-from halo_forge.types.project import PLACEHOLDER, MaskedFunction, Project, Tree, is_inside
+from halo_forge.types.project import PLACEHOLDER, MaskedFunction, Project, Tree, is_safe_relative_path
 
 _REQUEST_START = "The body of `"
 _CHARACTERS_PER_TOKEN = 3  # an underestimate for code, so that the token budget is not exceeded
@@ -51,7 +51,7 @@ def with_masked_function(problem: Problem, fields: MaskedFunctionRecord, tree: T
     if not 0 < fields.line < first <= last <= len(lines) or not re.search(rf"\bdef\s+{name}\b", lines[fields.line - 1]):
         where = f"line {fields.line} of {quote(fields.path)}"
         raise ValueError(f"{quote(fields.name)} is not in {where}; if the tree was changed, make the set again")
-    if not all(root == "." or is_inside(root) for root in fields.roots):
+    if not all(root == "." or is_safe_relative_path(root) for root in fields.roots):
         raise ValueError("'repo_function.roots' has a path that is not inside the tree; write one like src")
     masked = [*lines[: first - 1], placeholder_for(lines[first - 1 : last]), *lines[last:]]
     original = "\n".join(lines[fields.line - 1 : last]) + "\n"

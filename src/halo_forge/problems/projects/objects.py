@@ -16,7 +16,7 @@ from pathlib import Path
 from halo_forge._util.records import Source
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
-from halo_forge.types.project import Tree, is_inside
+from halo_forge.types.project import Tree, is_safe_relative_path
 
 OBJECTS = "objects"
 _FILE, _EXECUTABLE, _DIRECTORY = "file", "executable", "directory"
@@ -92,7 +92,7 @@ class Objects:
     def _files(self, listing: str, prefix: str) -> Iterator[tuple[str, str, bytes]]:
         entries = json.loads(self.read(listing))
         # Without empty directories, the limit on files also bounds the number of listings that are visited.
-        if not entries or not all(is_inside(name) and "/" not in name for name in entries):
+        if not entries or not all(is_safe_relative_path(name) and "/" not in name for name in entries):
             raise ValueError(f"{quote(f'{OBJECTS}/{listing}')} {_DAMAGED}")
         for name, (kind, object_name) in entries.items():
             if kind == _DIRECTORY:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
 from halo_forge.errors import quote_path
-from halo_forge.types.project import Tree, is_inside
+from halo_forge.types.project import Tree, is_safe_relative_path
 
 MAX_FILES = 20_000
 MAX_MB = 256
@@ -47,7 +47,7 @@ def _read(root: Path, left_out: Collection[str]) -> Tree:
     size = 0
     for file in _files(root, root, left_out):
         path = file.relative_to(root).as_posix()
-        if not is_inside(path):
+        if not is_safe_relative_path(path):
             raise ValueError(f"the name of {quote_path(path)} has a character that is no text; rename it")
         files[path] = file
         size += file.stat().st_size

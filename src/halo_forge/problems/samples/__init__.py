@@ -87,9 +87,11 @@ def _read_numbered_samples(
             if key not in without:
                 yield answer, key
     if total_count == 0:
-        raise source.bad("there is no sample in it; write one JSON object a line: 'task_id' and 'solution'")
+        raise source.invalid("there is no sample in it; write one JSON object a line: 'task_id' and 'solution'")
     if selected_count == 0:
-        raise source.bad(f"it has no sample for the {pluralise(len(selected_ids), 'selected problem')}; select more")
+        raise source.invalid(
+            f"it has no sample for the {pluralise(len(selected_ids), 'selected problem')}; select more"
+        )
 
 
 def count_samples(path: str, problem_set: ProblemSet) -> Counter[str]:

@@ -21,9 +21,9 @@ from halo_forge.errors import SampleFileError, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples.formats import GivenSample, ProblemIds, list_format_key, read_file, text_answer
 from halo_forge.types import SampleForm
-from halo_forge.types.languages import ENDINGS
+from halo_forge.types.languages import LANGUAGE_BY_EXTENSION
 
-_PROGRAM_FILE = re.compile(rf"[0-9]{{1,9}}\.({'|'.join(ENDINGS)})(\.gz)?")
+_PROGRAM_FILE = re.compile(rf"[0-9]{{1,9}}\.({'|'.join(LANGUAGE_BY_EXTENSION)})(\.gz)?")
 _COMPLETIONS_FILE = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")
 
 
@@ -31,7 +31,7 @@ def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[
     programs, completions = _program_files(path, source), _completion_files(path, source)
     if programs and completions:
         program_name, completion_name = _relative(path, programs[0]), _relative(path, completions[0])
-        raise source.bad(f"it holds programs ({program_name}) and completions ({completion_name}); keep them apart")
+        raise source.invalid(f"it holds programs ({program_name}) and completions ({completion_name}); keep them apart")
     if not programs and not completions:
         with open_file(path, source):  # fails on a directory, with an error that suggests a file
             return
@@ -43,7 +43,7 @@ def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[
         answer = text_answer(program.parent.name, text, SampleForm.SOLUTION, program_source)
         language = languages.get(ids.find(answer))
         extension = program.name.removesuffix(".gz").partition(".")[2]
-        if language is not None and language != ENDINGS[extension]:
+        if language is not None and language != LANGUAGE_BY_EXTENSION[extension]:
             raise answer.error(
                 f"its extension is not that of {language}, which the problem asks for; rename it or use other problems"
             )
@@ -93,7 +93,7 @@ def _entries(folder: Path, source: Source) -> list[Path]:
         return sorted(folder.iterdir())
     except OSError as error:
         message = f"{quote(folder.name)} cannot be looked into: {error.strerror}; check its permissions"
-        raise source.bad(message) from None
+        raise source.invalid(message) from None
 
 
 def _relative(path: str, file: Path) -> str:

@@ -91,7 +91,7 @@ class GivenSample:
     index: int | None = None
 
     def error(self, message: str) -> UserError:
-        return self.source.bad(message, self.item)
+        return self.source.invalid(message, self.item)
 
 
 def text_answer(problem: str, text: str, form: SampleForm, source: Source, item: Item | None = None) -> GivenSample:
@@ -103,7 +103,7 @@ def read_file(
 ) -> Iterator[GivenSample]:
     """Yield the samples of a file in any supported format. A JSONL line for which `skip` is true is not parsed."""
     with open_file(path, source) as stream:
-        items = read_items(stream, source, skip, allows_spread=problem_set.problems[0].is_tree)
+        items = read_items(stream, source, skip, allows_multiline_object=problem_set.problems[0].is_tree)
         first = next(items, None)
         if first is None:
             return
@@ -121,7 +121,7 @@ def read_file(
             first_key = key if item is first else first_key
             if key != first_key:
                 message = f"{_format_name(key)} in a file that began with {_format_name(first_key)}; keep them apart"
-                raise source.bad(message, record)
+                raise source.invalid(message, record)
             yield from [_plain_sample(record, source)] if key is None else _list_samples(key, record, source)
 
 
@@ -141,12 +141,12 @@ def _predictions_by_id(items: Iterable[Item], source: Source) -> Iterator[GivenS
 def _prediction(record: Record, source: Source) -> GivenSample:
     """A prediction for SWE-bench. A patch that is ``null`` or an empty cell is empty, as in the official grader."""
     if record.data.get("instance_id") is None:
-        raise source.bad("no 'instance_id'; add the id of the instance that the patch is for", record)
+        raise source.invalid("no 'instance_id'; add the id of the instance that the patch is for", record)
     if PATCH_KEY not in record.data and PATCH_KEY not in record.columns:
-        raise source.bad(f"no {PATCH_KEY!r}; add the patch under that key, or name a file of predictions", record)
+        raise source.invalid(f"no {PATCH_KEY!r}; add the patch under that key, or name a file of predictions", record)
     patch = record.data.get(PATCH_KEY)
     if not isinstance(patch, str | None):
-        raise source.bad(f"{PATCH_KEY!r} must be a string, not {json_type(patch)}", record)
+        raise source.invalid(f"{PATCH_KEY!r} must be a string, not {json_type(patch)}", record)
     fields = {"text": patch or "", "form": SampleForm.PATCH}
     return GivenSample(_problem_id("instance_id", record, source), fields, record.data, source, record)
 
@@ -160,7 +160,7 @@ def list_format_key(record: Record, source: Source) -> str | None:
     list_keys = [key for key in LIST_FORMATS if data.get(key) is not None]
     if len(plain + list_keys) > 1:
         listed = " and ".join(map(quote, plain + list_keys))
-        raise source.bad(f"both {listed}, which are of different formats; keep the one that holds the code", record)
+        raise source.invalid(f"both {listed}, which are of different formats; keep the one that holds the code", record)
     return list_keys[0] if list_keys else None
 
 
@@ -176,15 +176,15 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
     covers_whole_set = len(lists) == len(problems) or (len(lists) > len(problems) and not problem_set.is_read_whole)
     if not covers_whole_set and not covers_selection:
         message = f"programs for {len(lists)} problems, and {problem_set.name} has {len(problems)}"
-        raise source.bad(f"{message}; score it with the problems it answers, all of them and in their order")
+        raise source.invalid(f"{message}; score it with the problems it answers, all of them and in their order")
     for item, problem in zip(lists, problems, strict=False):
         if problem is None:  # its record was skipped when the set was read
             continue
         if not isinstance(item.data, list):
-            raise source.bad(f"{json_type(item.data)} in a list of lists of programs; keep one format a file", item)
+            raise source.invalid(f"{json_type(item.data)} in a list of lists of programs; keep one format a file", item)
         for text in item.data:
             if not isinstance(text, str):
-                raise source.bad(f"{json_type(text)}, where a program is needed as a string", item)
+                raise source.invalid(f"{json_type(text)}, where a program is needed as a string", item)
         for text in item.data:
             yield text_answer(problem, text, SampleForm.SOLUTION, source, item)
 
@@ -192,13 +192,13 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
 def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
     _, id_key, noun, form = LIST_FORMATS[key]
     if id_key not in record.data:
-        raise source.bad(f"{key!r} without {id_key!r}; add the {noun} of the problem that it answers", record)
+        raise source.invalid(f"{key!r} without {id_key!r}; add the {noun} of the problem that it answers", record)
     problem, texts = _problem_id(id_key, record, source), record.data[key]
     if not isinstance(texts, list):
-        raise source.bad(f"{key!r} must be a list of strings, not {json_type(texts)}", record)
+        raise source.invalid(f"{key!r} must be a list of strings, not {json_type(texts)}", record)
     for text in texts:
         if not isinstance(text, str):
-            raise source.bad(f"{key!r} must hold strings, not {json_type(text)}", record)
+            raise source.invalid(f"{key!r} must hold strings, not {json_type(text)}", record)
     for text in texts:
         yield text_answer(problem, text, form, source, record)
 
@@ -209,22 +209,22 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
     if PATCH_KEY in data or (id_key is None and "instance_id" in data):
         return _prediction(record, source)
     if id_key is None:
-        raise source.bad("no 'task_id'; add the id of the problem that it answers", record)
+        raise source.invalid("no 'task_id'; add the id of the problem that it answers", record)
     if not _PROBLEM_KEYS.isdisjoint(data) and _first_present_key(data, ("solution", "completion")) is None:
-        raise source.bad("a problem, not an answer to one; name a file of samples", record)
+        raise source.invalid("a problem, not an answer to one; name a file of samples", record)
     problem = _problem_id(id_key, record, source)
     key = _first_present_key(data, TEXT_KEYS)
     if key is None and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
         data = {**data, key: ""}  # an empty cell: the model wrote nothing
     if key is None:
-        raise source.bad("neither 'solution' nor 'completion'; add the one that holds the code", record)
+        raise source.invalid("neither 'solution' nor 'completion'; add the one that holds the code", record)
     text = data[key]
     if not isinstance(text, str):
-        raise source.bad(f"{key!r} must be a string, not {json_type(text)}", record)
+        raise source.invalid(f"{key!r} must be a string, not {json_type(text)}", record)
     fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else _FORMS[key]}
     index = _parse_count(data.get("index")) if key == "text" else None
     if key == "text" and index is None and data.get("index") is not None:
-        raise source.bad("'index' must be a whole number, 0 or more", record)
+        raise source.invalid("'index' must be a whole number, 0 or more", record)
     if not _OPTIONAL_KEYS.isdisjoint(data):  # saves time on large files
         reason = data.get("finish_reason")
         fields["finish_reason"] = _FINISH_REASONS.get(str(reason), FinishReason.UNKNOWN)
@@ -243,7 +243,7 @@ def _problem_id(key: str, record: Record, source: Source) -> str:
     """The id of the problem that a record names under `key`; integers are converted."""
     value = number_as_text(whole_number(record.data[key]))
     if not isinstance(value, str):
-        raise source.bad(f"{key!r} must be a string or a whole number, not {json_type(value)}", record)
+        raise source.invalid(f"{key!r} must be a string or a whole number, not {json_type(value)}", record)
     return value
 
 
@@ -252,7 +252,7 @@ def _form(record: Record, source: Source) -> SampleForm:
     try:
         return SampleForm.SOLUTION if value is None else SampleForm(value)
     except ValueError:
-        raise source.bad(f"'form' must be one of: {', '.join(SampleForm)}", record) from None
+        raise source.invalid(f"'form' must be one of: {', '.join(SampleForm)}", record) from None
 
 
 def _parse_count(value: object) -> int | None:

@@ -146,7 +146,7 @@ def _read_tokenizer(weights: Checkpoint, sampling: SamplingSettings) -> PromptTo
     with gc_paused():
         from halo_forge.models.transformers.load import read_prompt_tokenizer
 
-    return read_prompt_tokenizer(weights, sampling, weights.top)
+    return read_prompt_tokenizer(weights, sampling, weights.path)
 
 
 def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> JSONObject:

@@ -37,13 +37,13 @@ from halo_forge.models.transformers.load import (
     cast,
     choose_device,
     context_of,
-    free_memory,
     load,
     read_config,
     read_eos_ids,
     read_tokenizer,
     stored_dtype,
     stored_dtype_name,
+    usable_memory,
 )
 from halo_forge.models.transformers.save import save_model
 from halo_forge.training.checkpoints import Checkpoint, Checkpoints, interval
@@ -200,7 +200,7 @@ class LoraTrainer:
         return default_learning_rate(self.config.get_text_config().hidden_size)
 
     def _free_memory(self) -> int:
-        return capacity.free_memory() if self.device == "cpu" else free_memory(self.device)
+        return capacity.free_memory() if self.device == "cpu" else usable_memory(self.device)
 
     def _in_bf16(self) -> bool:
         if self.settings.bf16 is not None:

@@ -22,7 +22,7 @@ from halo_forge._util.cache import cached_directory, evict
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import Checker, Convention
-from halo_forge.types.languages import ENDINGS, Language
+from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.special_judge import testlib
 from halo_forge.verifiers.toolchain import Toolchain, c_library
@@ -116,7 +116,7 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
 
 def _language_of(name: str) -> Language | None:
     """The language of a file by its extension; ``None`` for data, and for a script that is executed directly."""
-    return ENDINGS.get(name.rpartition(".")[2]) if "." in name else None
+    return LANGUAGE_BY_EXTENSION.get(name.rpartition(".")[2]) if "." in name else None
 
 
 def _lacks_testlib(checker: Checker) -> bool:

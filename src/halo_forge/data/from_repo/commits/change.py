@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from halo_forge.problems.projects.commits import differing
+from halo_forge.problems.projects.commits import differing_paths
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.command import encode_text
@@ -92,7 +92,7 @@ class Change:
         tested = _with_files(before, committed, filter(roles.comes_with_tests, paths))
         after = _with_files(before, committed, paths)
         source, tests = [], []
-        for path in differing(before, after):
+        for path in differing_paths(before, after):
             old, new = text_of(before, path), text_of(after, path)
             if is_source(path, roles):
                 old_source, old_tests = inline_tests.split(path, old)

@@ -14,7 +14,7 @@ from halo_forge.data.from_repo.files import is_secret
 from halo_forge.data.from_repo.history import git_command
 from halo_forge.errors import UserError, last_line, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT
-from halo_forge.types.project import is_inside
+from halo_forge.types.project import is_safe_relative_path
 
 _REGULAR_FILE_MODES = frozenset({"000000", "100644", "100755"})  # 000000 is git's mode for a missing file
 _MAX_BRANCH_DEPTH = 20  # people who pull from each other can nest branches to any depth
@@ -129,6 +129,5 @@ def history_error(root: Path, cause: str) -> UserError:
 def is_storable(path: str) -> bool:
     """Whether a file may be copied into the problem set: not ``../a``, ``node_modules/a.js`` or ``.env``."""
     names = path.split("/")
-    is_plain_relative_path = is_inside(path)
     is_tool_output = any(name in LEFT_OUT for name in names)  # .git, __pycache__, node_modules and the like
-    return is_plain_relative_path and not is_tool_output and not is_secret(names[-1])
+    return is_safe_relative_path(path) and not is_tool_output and not is_secret(names[-1])

@@ -27,7 +27,7 @@ from halo_forge.data.from_repo.commits.trees import CommitFiles, TreeReader
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import quote
-from halo_forge.problems.projects.commits import CommitRecord, differing
+from halo_forge.problems.projects.commits import CommitRecord, differing_paths
 from halo_forge.problems.projects.objects import Objects
 from halo_forge.tasks.commit.installed_packages import commit_of
 from halo_forge.tasks.project.applying import apply_patch
@@ -215,7 +215,7 @@ class TaskMaker:
         roles = roles_of(merged_tree, set(paths), (*submodules, *build_dirs, *self.request.kept))
         # A submodule update is not the agent's work: the task supplies the new version.
         prefixes = tuple(f"{directory}/" for directory in submodules)
-        submodule_paths = [path for path in differing(before.tree, committed.tree) if path.startswith(prefixes)]
+        submodule_paths = [path for path in differing_paths(before.tree, committed.tree) if path.startswith(prefixes)]
         start = self.chooser.factories[0].with_generated(before.tree)
         return Change.of(start, committed.tree, [*paths, *submodule_paths], roles)
 
@@ -226,7 +226,7 @@ class TaskMaker:
 
     def _patch(self, entry: LogEntry, change: Change) -> bytes:
         """The patch from `tested` to `after`. git's diff does not apply to files that have got their inline tests."""
-        paths = differing(change.tested, change.after)
+        paths = differing_paths(change.tested, change.after)
         with_inline_tests = [path for path in paths if change.tested.files.get(path) != change.before.files.get(path)]
         edits = (Edit(path, text_of(change.tested, path), text_of(change.after, path)) for path in with_inline_tests)
         inline_patch = "".join(edit.patch() for edit in edits).encode(errors="surrogateescape")

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from halo_forge.data.from_repo.commits.change import Change, Edit, language_of, text_of
 from halo_forge.data.from_repo.commits.definitions import WORD
 from halo_forge.data.from_repo.commits.quoting import QuoteFinder
-from halo_forge.problems.projects.commits import differing
+from halo_forge.problems.projects.commits import differing_paths
 from halo_forge.types.project import Tree, is_test_file
 
 _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)  # Signed-off-by:
@@ -89,7 +89,7 @@ def _without_trailers(message: str) -> str:
 
 
 def _changelog_entries(before: Tree, after: Tree) -> Iterator[str]:
-    for path in differing(before, after):
+    for path in differing_paths(before, after):
         if _CHANGELOG.search(path) and not is_test_file(path) and language_of(path) is None:
             added = Edit(path, text_of(before, path), text_of(after, path)).added_lines()
             lines = [line.rstrip() for line in added if line.strip() and not _CHANGELOG_MARKUP.match(line)]

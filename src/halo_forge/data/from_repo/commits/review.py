@@ -13,7 +13,7 @@ from halo_forge.data.from_repo.commits.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.quoting import QuoteFinder
 from halo_forge.data.from_repo.commits.roles import roles_of
 from halo_forge.errors import quote
-from halo_forge.problems.projects.commits import SHOWS_TESTS, differing
+from halo_forge.problems.projects.commits import SHOWS_TESTS, differing_paths
 from halo_forge.types import Problem
 from halo_forge.types.project import Project, Tree
 
@@ -45,4 +45,4 @@ def _rebuilt_change(project: Project) -> Change:
     before = {path: content for path, content in tested.items() if path not in hidden}
     before.update(project.commit.earlier_tests.files)
     after = with_texts(Tree(tested), project.reference, project.commit.deleted)
-    return Change.of(Tree(before), after, differing(Tree(before), after), project.commit.roles)
+    return Change.of(Tree(before), after, differing_paths(Tree(before), after), project.commit.roles)

@@ -17,7 +17,7 @@ from halo_forge.data.from_repo.files import MAX_FILE_MB, is_secret
 from halo_forge.errors import UserError, quote_path
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
 from halo_forge.sandbox.environment import MEBIBYTE
-from halo_forge.types.project import Tree, is_inside
+from halo_forge.types.project import Tree, is_safe_relative_path
 
 NOT_CHECKED_OUT = "is a submodule that is not checked out; run git submodule update --init --recursive"
 MAY_BE_SECRET = "may hold credentials, so no task has it; if it holds none, name it with --keep-file"
@@ -165,7 +165,7 @@ def _add_link(builder: _TreeBuilder, path: str, link: str) -> None:
     target = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
     target_files = (name for name in builder.files if name == target or name.startswith(f"{target}/"))
     points_to_own_parent = path.startswith(f"{target}/")
-    if is_inside(target) and not points_to_own_parent and (names := list(target_files)):
+    if is_safe_relative_path(target) and not points_to_own_parent and (names := list(target_files)):
         builder.add(path, {path + name.removeprefix(target): builder.files[name] for name in names})
     else:
         builder.omitted[path] = "is a link to something that no task has"
