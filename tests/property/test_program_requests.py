@@ -51,7 +51,7 @@ class Played:
         count = draw.choice([0, 1, 1, 2]) if prompt.tools else 0
         calls = tuple(ToolCall("", "sh", {"n": number}) for _ in range(count))
         thinking = {"type": "thinking", "thinking": f"thought {number}", "signature": signature(prompt)}
-        echo = {anthropic.BLOCKS: [thinking, {"type": "text", "text": text}]}
+        echo = {anthropic.BLOCKS_KEY: [thinking, {"type": "text", "text": text}]}
         finish = FinishReason.LENGTH if draw.random() < 0.1 else FinishReason.STOP
         return Reply("", 0, text, finish_reason=finish, reasoning=f"thought {number}", tool_calls=calls, echo=echo)
 
@@ -131,7 +131,7 @@ def test_signed_thinking_goes_back_only_after_what_it_was_signed_for(episodes: l
     kept = dropped = 0
     for prompt in (prompt for played in episodes for prompt in played.prompts):
         for at, message in enumerate(prompt.messages):
-            blocks = (message.echo or {}).get(anthropic.BLOCKS, [])
+            blocks = (message.echo or {}).get(anthropic.BLOCKS_KEY, [])
             signatures = [block["signature"] for block in blocks if "signature" in block]
             if signatures:
                 assert signatures == [signature(replace(prompt, messages=prompt.messages[:at]))]

@@ -33,12 +33,20 @@ def is_found(name: str) -> bool:
     if _compat.current_name(name) != name:
         return False  # it would work, but only through `_compat`
     try:
-        resolve_name(name if ":" in name or not _is_module(name) else f"{name}:")
+        resolve_name(name if ":" in name else _with_colon(name))
     except ModuleNotFoundError as error:
         return error.name in EXTRAS  # the module is there, and needs an extra
     except AttributeError:
         return False
     return True
+
+
+def _with_colon(name: str) -> str:
+    """``module:attribute`` for a dotted name. Only in this form does `resolve_name` report a failed import."""
+    module = name
+    while not _is_module(module):
+        module = module.rpartition(".")[0]
+    return f"{module}:{name.removeprefix(module).lstrip('.')}"
 
 
 def _is_module(name: str) -> bool:
