@@ -101,7 +101,7 @@ def main() -> None:
             ours = same = other = 0.0
             for problem in [one for one in problems if one.language is language][:EXERCISES]:
                 assert problem.project is not None
-                prepared = environment(list(verifier.dependencies([problem])))
+                prepared = environment(verifier.dependencies([problem]))
                 judged(verifier, problem)
                 ours += processor_s(partial(judged, verifier, problem)) / EXERCISES
                 own = f"({problem.project.build}\n) && ({problem.project.test}\n)"

@@ -12,7 +12,11 @@ import pytest
 import typer
 
 from halo_forge import _compat
+from halo_forge._util.records import Record, Source
 from halo_forge.cli.app import app
+from halo_forge.errors import UserError
+from halo_forge.models.registry import find_model
+from halo_forge.types.episode import Episode
 
 GOLDEN = Path(__file__).parents[1] / "golden"
 RELEASED = tomllib.loads((GOLDEN / "released.toml").read_text())
@@ -91,6 +95,14 @@ def test_the_modules_of_a_moved_package_move_with_it() -> None:
     assert (dispatch.__name__, loop.__name__) == ("halo_forge.judge.cluster.dispatch", "halo_forge.training.raft.loop")
     with pytest.raises(ModuleNotFoundError):
         import_module("halo_forge.raft.never_there")
+
+
+def test_what_a_plug_in_is_given_keeps_its_released_attributes() -> None:
+    assert str(Source("a.jsonl", UserError).bad("no prompt", 3)) == "a.jsonl:3: no prompt"
+    assert Record(1, {}, has_nan=True).odd_numbers
+    assert Episode.for_readers is Episode.for_display
+    servers = find_model("http://127.0.0.1:1/v1,http://127.0.0.1:2/v1", "auto")
+    assert len(servers.further_addresses) == 1
 
 
 def pickled_by_1_0(name: str) -> Any:

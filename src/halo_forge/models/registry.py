@@ -82,6 +82,11 @@ class ModelSource:
     otherwise: str | None = None  # the engine to use if `engine` cannot run this particular model
     hub_gguf: HubGGUF | None = None  # a GGUF file on the hub; `hub_id` is only for Hugging Face checkpoints
 
+    @property
+    def further_addresses(self) -> tuple[Address, ...]:
+        """The released name of `other_addresses`."""
+        return self.other_addresses
+
 
 @dataclass(frozen=True, slots=True)
 class EngineRequest:

@@ -241,6 +241,8 @@ class Episode:
         steps = (replace(step, told=self.task) if i == first_main else step for i, step in enumerate(self.steps))
         return replace(self, task="", steps=tuple(steps))
 
+    for_readers = for_display  # the released name
+
     @property
     def can_continue(self) -> bool:
         """Whether the steps hold all that the next request needs. In ``text`` format, only errors need `Step.echo`."""
