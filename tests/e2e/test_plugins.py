@@ -41,6 +41,13 @@ def test_the_example_is_as_short_as_it_is_said_to_be() -> None:
     assert len([line for line in block.splitlines() if line.strip()]) <= LINES
 
 
+def test_the_format_of_the_example_reads_its_file(halo: CommandLine, installed: dict[str, str]) -> None:
+    halo.write("quiz.jsonl", {"name": "six", "quiz": "Print 2 * 3 in C.", "output": "6"})
+    answer = halo("data", "show", "quiz.jsonl", "six", env=installed)
+    assert answer.status == 0, answer.err
+    assert "Print 2 * 3 in C." in answer.out
+
+
 @pytest.mark.skipif(shutil.which("gcc") is None, reason="gcc is not installed")
 def test_the_example_works(halo: CommandLine, installed: dict[str, str]) -> None:
     assert "overflow" in halo("data", "list", env=installed).out

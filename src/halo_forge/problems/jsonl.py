@@ -72,6 +72,7 @@ DEFAULT_TOLERANCE = 1e-6
 MAX_TEMPERATURE = 10.0
 ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the id
 _QUESTION_KEYS = ("question", "problem", "problem_statement", "instruction")
+_SAMPLE_KEYS = {"id", *ID_KEYS, "solution", "completion"}  # a record with only these keys belongs in a file of samples
 # A problem has at most one of these.
 TEST_KEYS = ("tests", "cases", "expected_output", "command", "project", "repo_function", "repo_commit")
 
@@ -133,6 +134,8 @@ class GapAtStartRecord(ProblemRecord):
 
 
 def to_problem(record: Record, source: Source) -> Problem:
+    if record.data.keys() & {"solution", "completion"} and record.data.keys() <= _SAMPLE_KEYS:
+        raise source.invalid("an answer, not a problem; name a file of problems, each with a 'prompt'", record)
     starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
     language = _language(fields, record, source)

@@ -222,6 +222,8 @@ class TestLimit:
 
 BAD_RECORDS: list[tuple[dict[str, Any], str]] = [
     ({}, "'prompt' is missing; add it"),
+    ({"task_id": "a", "solution": "x = 1"}, "an answer, not a problem; name a file of problems, each with a 'prompt'"),
+    ({"task_id": "a", "completion": "1"}, "an answer, not a problem; name a file of problems, each with a 'prompt'"),
     ({"promt": "p"}, "'prompt' is missing; add it (is 'promt' meant to be it?)"),
     ({"prompt": None}, "'prompt' must be a string, not null"),
     ({"prompt": ["p"]}, "'prompt' must be a string, not a list"),
