@@ -93,9 +93,8 @@ def test_a_program_edits_keeps_thinking_and_summarises_a_full_context(program: s
 def test_a_program_passes_the_check_with_the_rights_of_a_container(program: str) -> None:
     if (why_not := container.why_not()) is not None:
         pytest.skip(why_not)
-    if any(
-        Path(str(shutil.which(name))).resolve().is_relative_to("/tmp") for name in read_program(program).settings.needs
-    ):
+    paths = [Path(str(shutil.which(name))).resolve() for name in read_program(program).settings.needs]
+    if any(path.is_relative_to(directory) for path in paths for directory in container.EMPTIED):
         pytest.skip("the container has an empty /tmp, and the program is installed there")
     script = (
         "import sys; sys.path.insert(0, 'tests'); import halo_forge as hf\n"

@@ -43,7 +43,7 @@ _PR_SET_SECCOMP, _PR_CAPBSET_DROP = 22, 24
 _SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
 _UNSHARE = ("unshare", "--mount", "--pid", "--net", "--ipc", "--uts", "--fork", "--kill-child", "--mount-proc")
 _CLONE_DIRECTORY = Path(__file__).resolve().parents[2]
-_EMPTIED = ("/tmp", "/var/tmp", "/dev/shm", "/run")
+EMPTIED = ("/tmp", "/var/tmp", "/dev/shm", "/run")
 _UID_SLOTS = Path("/run/halo-forge/slots")
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -65,11 +65,11 @@ def in_container(row: str, *command: str | Path) -> list[str]:
 def _set_up_machine() -> None:
     # The clone and its Python may lie in a directory that is emptied below, so they are opened first.
     needed = {Path(path).resolve() for path in (_CLONE_DIRECTORY, Path(sys.executable).parents[1], sys.base_prefix)}
-    covered = {path: os.open(path, os.O_PATH) for path in sorted(needed) if any(map(path.is_relative_to, _EMPTIED))}
+    covered = {path: os.open(path, os.O_PATH) for path in sorted(needed) if any(map(path.is_relative_to, EMPTIED))}
     for name in ("/usr", "/etc", "/var", "/home", "/opt", "/root", "/proc/sys"):
         if os.path.isdir(name):
             subprocess.run(["mount", "--rbind", "-o", "ro", name, name], check=True)
-    for name in _EMPTIED:
+    for name in EMPTIED:
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", name], check=True)
     for place, fd in covered.items():
         _show(fd, place, "-o", "ro")
