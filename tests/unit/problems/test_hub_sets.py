@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -246,9 +245,10 @@ PARTS = {f"datasets/me/large/test-{name}.jsonl": OWN.replace(b'"a"', f'"{name}"'
 
 
 def test_a_download_that_does_not_fit_is_refused_before_it_begins(
-    serve: Serve, tmp_path: Path, caplog: pytest.LogCaptureFixture
+    serve: Serve, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    trouble = Trouble(stated_bytes=shutil.disk_usage(tmp_path).free // 2)
+    monkeypatch.setattr("halo_forge.problems.hub.free_bytes", lambda path: 10 * 10**9)
+    trouble = Trouble(stated_bytes=5 * 10**9)
     with serve(PARTS, None, trouble):
         with pytest.raises(ProblemFileError, match=r"GB of data set 'me/large' have to be fetched.*without --shuffle"):
             registry.load("me/large", Selection(limit=1, shuffle=0))

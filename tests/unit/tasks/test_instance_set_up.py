@@ -50,6 +50,7 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FileServ
 def judge(server: FileServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[InstanceVerifier]:
     monkeypatch.setattr(verifier, "recipe_of", lambda instance, has_environment: RECIPE)
     monkeypatch.setattr(InstanceEnvironment, "build", lambda *_: pytest.fail("an environment is built"))
+    monkeypatch.setattr(set_up, "free_bytes", lambda path: 10**12)  # nothing is built, so the real disk may be small
     with open_judge(JudgeConfig()) as opened:
         yield InstanceVerifier(opened.context)
 
