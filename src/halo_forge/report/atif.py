@@ -89,8 +89,8 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
 
 def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
     calls, results = [], []
-    for call in step.calls:
-        call_id = call.id or f"call_{number}"
+    for position, call in enumerate(step.calls, 1):
+        call_id = call.id or f"call_{number}_{position}"
         calls.append({"tool_call_id": call_id, "function_name": call.tool_name, "arguments": call.tool_arguments})
         if call.output is not None:
             results.append({"source_call_id": call_id, "content": call.output, "extra": {"exit_code": call.exit_code}})
