@@ -313,7 +313,7 @@ def _check_complete(result: Result, look: Look) -> None:
     Missing samples would bias the decision, because the longest answers finish last.
     """
     expected = look.problems * look.samples
-    if result.total_missing or result.total_unscored > (1 - _MIN_JUDGED_SHARE) * expected:
+    if result.total_missing or (expected - result.total_unscored) / expected < _MIN_JUDGED_SHARE:
         lacking = result.total_missing + result.total_unscored
         raise EngineError(
             f"no decision: {lacking} of {expected} samples of {result.name} have no "

@@ -235,11 +235,11 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
     assert refusal(decided, BAD, SAME, kind=EngineError) == f"no decision: 1 of 8 samples of bad {resume}"
 
-    ids = [f"p{number}" for number in range(11)]
+    ids = [f"p{number}" for number in range(10)]
     write_models(ids)
     write_lines("p.jsonl", [problem(name, **UNJUDGEABLE if name == "p0" else {}) for name in ids])
     write_answers("bad.jsonl", **{name: [RIGHT if name == "p0" else NO_CODE] for name in ids})
-    assert decided(BAD, SAME, max_samples=1, output="enough")[0].finding is Conclusion.UNDECIDED  # 9% are unjudged
+    assert decided(BAD, SAME, max_samples=1, output="enough")[0].finding is Conclusion.UNDECIDED  # 10% are unjudged
     assert refusal(decided, BAD, SAME, limit=8, output="few", kind=EngineError) == (
         f"no decision: 1 of 8 samples of bad {resume}"
     )
