@@ -82,7 +82,9 @@ def samples_may_settle(
 ) -> bool:
     """Whether any number of samples could make a comparison conclusive, allowing for noise in the observed mean gap.
 
-    The arguments are those of `samples_to_settle`.
+    This imagines endless samples, so that the gaps lose their noise and keep only the spread between problems. Their
+    true mean is unknown, so it tries the observed mean, and one on either side. The arguments are those of
+    `samples_to_settle`.
     """
     values, counts = _histogram(gaps)
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
@@ -133,6 +135,7 @@ def _lower_bound(values: _Array, counts: _Array, z: float) -> float:
     def r_star_minus_z(log_offset: float) -> float:
         offset = math.exp(log_offset)
         mean = mean_at(offset)
+        # r is the root of the likelihood ratio statistic for this mean, and u is the standardised saddlepoint.
         r = math.sqrt(2 * counts @ np.log((heights + offset) / (mean + offset)))
         u = math.sqrt(counts @ ((heights - mean) / (heights + offset)) ** 2)
         return r + math.log(u / r) / r - z

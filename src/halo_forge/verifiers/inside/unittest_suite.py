@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def run_tests(module: ModuleType, record: Record) -> None:
-    """Have unittest run the tests of a module. Tests that are skipped, or that fail as expected, do not count."""
+    """Have unittest run the tests of a module. Expected failures do not count, nor do skips that `record` allows."""
     loader = unittest.TestLoader()
     try:
         tests = loader.loadTestsFromModule(module)
@@ -72,12 +72,12 @@ class _CountingResult(unittest.TestResult):
             self._has_failed = True
             self._record.fail_with("wrong_answer", f"{_name_in_module(test)}: the solution skipped it")
         else:
-            self._has_failed |= self._record.skip(_name_in_module(test))
+            self._has_failed |= self._record.skip(_name_in_module(test))  # true if skips are not allowed
         self._is_counted = self._is_counted and isinstance(test, _SUBTEST_CLASS)  # a subtest skips only itself
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
         self._is_counted = False
-        if self._record.tester.gone is not None:
+        if self._record.tester.gone is not None:  # after any other failure, `record.fail` ends the run
             self.stop()
 
     def addUnexpectedSuccess(self, test: unittest.TestCase) -> None:
@@ -93,6 +93,7 @@ class _CountingResult(unittest.TestResult):
             return
         if self._passed == 0:
             self._record.fail_suite("no test of the file was run to its end; all were skipped or expected to fail")
+        # Nothing failed, so any other tests were skipped with their whole class, and leave the total too.
         self._record.count(self._passed, max(self._passed, 1))
 
 
