@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from posixpath import basename, dirname
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.errors import JudgeError, last_line
+from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.sandbox.workspace import File, Workspace
@@ -182,7 +182,7 @@ class _Collector:
         )
         run = self._context.run(command)
         if not run.stdout.startswith(_STARTED):
-            raise JudgeError(f"git could not read the task's files: {last_line(run.stderr) or run.killed_by}")
+            raise JudgeError(f"git could not read the task's files: {run.failure_reason}")
         return run
 
 

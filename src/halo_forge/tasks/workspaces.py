@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.errors import JudgeError, SandboxError, last_line
+from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import File, Workspace
 from halo_forge.sandbox.workspace.shell import PROGRAMS
@@ -102,7 +102,7 @@ def run_set_up(workspace: Workspace, script: str, error_prefix: str) -> None:
     try:
         execution = workspace.run(script, timeout_s=_SET_UP_S)
         if execution.exit_code != 0:
-            raise JudgeError(f"{error_prefix}: {last_line(execution.stderr) or execution.killed_by}")
+            raise JudgeError(f"{error_prefix}: {execution.failure_reason}")
         workspace.mark()
     except BaseException:
         workspace.close()

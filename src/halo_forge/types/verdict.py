@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from halo_forge.errors import last_line
 from halo_forge.types.sample import SampleForm
 
 
@@ -53,8 +54,8 @@ class Execution:
         killed_by: the limit that it exceeded, if any.
         truncated: whether stdout or stderr was cut at the output limit.
         kept_waiting_s: how long it was ready to run but waited for a CPU; 0 for very short runs.
-        result: the output on a separate file descriptor that only trusted code can write to, such as a compiled binary
-            or the test runner's report.
+        result: the output on a separate file descriptor, such as a compiled binary or the test runner's report. An
+            answer can write to it only if it runs in the process of its tests.
         suspended_s: how long halo-forge was suspended meanwhile. It is not part of `wall_s`.
     """
 
@@ -70,6 +71,15 @@ class Execution:
     kept_waiting_s: float = 0.0
     result: bytes = b""
     suspended_s: float = 0.0
+
+    @property
+    def failure_reason(self) -> str:
+        """Why a command failed, for a message: its last line of errors, or else how it ended."""
+        if line := last_line(self.stderr):
+            return line
+        if self.killed_by is not None:
+            return f"it reached the limit of {self.killed_by}"
+        return f"exit status {self.exit_code}" if self.signal is None else f"it was ended by signal {self.signal}"
 
 
 @dataclass(frozen=True, slots=True)

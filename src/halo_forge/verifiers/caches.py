@@ -25,7 +25,7 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path, cached_directory, evict, lock_directory, remove_directory
-from halo_forge.errors import JudgeError, last_line
+from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Execution
@@ -164,7 +164,7 @@ def _build(command: Command, run: Callable[[Command], Execution], directory: Pat
     limits = replace(command.limits, cpu_s=600.0, file_mb=1024, tmp_mb=2048)
     execution = run(replace(command, limits=limits))
     if execution.killed_by is not None or execution.exit_code != 0:
-        raise JudgeError(last_line(execution.stderr) or f"exit status {execution.exit_code}")
+        raise JudgeError(execution.failure_reason)
     with tarfile.open(fileobj=io.BytesIO(execution.result)) as archive:
         archive.extraction_filter = getattr(tarfile, "tar_filter", None)  # missing in the first releases of Python 3.11
         archive.extractall(directory, [_make_readable(member) for member in archive])

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any, Literal, NamedTuple
 
-from halo_forge.errors import JudgeError, last_line
+from halo_forge.errors import JudgeError
 from halo_forge.problems.projects.masked_functions import source_lines
 from halo_forge.tasks.function.jobs import Checkout, JobReport, is_test
 
@@ -91,7 +91,7 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
     sources = {path: "\n".join(file_lines) for path, file_lines in lines.items()}
     execution = checkout.context.run(checkout.command("outline", checkout.limits(_OUTLINE_CPU_S), sources=sources))
     if execution.exit_code != 0:
-        raise JudgeError(f"the project could not be parsed: {last_line(execution.stderr) or execution.killed_by}")
+        raise JudgeError(f"the project could not be parsed: {execution.failure_reason}")
     return {
         outline["path"]: Module(
             outline["path"],

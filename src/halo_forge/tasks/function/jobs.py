@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from halo_forge.errors import JudgeError, ToolchainError, last_line
+from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.function.originals import ProjectCopies
@@ -93,12 +93,12 @@ def _install_command(python: Interpreter) -> str:
 
 def without_tests(project: Project) -> Project:
     """The project without its test files, for the answer's process. Modules that only have doctests are kept."""
-    package = PurePosixPath(project.editable[0]).parent
     files_with_tests, files_with_doctests = set(), set()
     for test in project.expected_tests:
         path, _, name = test.partition("::")
         files_with_tests.add(path)
-        module = PurePosixPath(path).stem.replace("__init__", package.name)
+        file = PurePosixPath(path)
+        module = file.parent.name if file.stem == "__init__" else file.stem
         if path.endswith(".py") and module in name.split("."):  # a doctest, such as pkg/text.py::pkg.text.wrap
             files_with_doctests.add(path)
     test_files = files_with_tests - files_with_doctests
@@ -125,8 +125,7 @@ class JobReport:
             with suppress(ValueError, RecursionError):  # the job was killed while it wrote
                 lines.append(json.loads(line))
         if not lines:
-            why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
-            raise JudgeError(f"the project could not be started in the sandbox: {why}")
+            raise JudgeError(f"the project could not be started in the sandbox: {execution.failure_reason}")
         return cls([line for line in lines if isinstance(line, dict)])
 
     def lines_with(self, key: str) -> list[JSONObject]:

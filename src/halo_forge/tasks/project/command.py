@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.errors import JudgeError, last_line
+from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, WORKDIR, Command, ResourceLimits
 from halo_forge.tasks.project.reports import FailedBuilds, TestResult, failed_builds, read_report, with_test_names
 from halo_forge.types import Execution
@@ -58,8 +58,7 @@ class TestRun:
         # The result is the project's directory, a line if the build succeeded, and then each report after a NUL.
         header, *reports = execution.result.decode(errors="replace").split("\0")
         if not header:
-            why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
-            raise JudgeError(f"the project could not be unpacked: {why}")
+            raise JudgeError(f"the project could not be unpacked: {execution.failure_reason}")
         directory, _, built = header.partition("\n")
         reports = [_normalised_output(report, directory) for report in reports]
         tests = [test for report in reports for test in read_report(report)]

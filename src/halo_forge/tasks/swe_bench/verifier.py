@@ -19,7 +19,7 @@ from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
-from halo_forge.errors import Cancelled, JudgeError, UserError, closest, last_line, pluralise, quote
+from halo_forge.errors import Cancelled, JudgeError, UserError, closest, pluralise, quote
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.dependencies.store import DependencyError
@@ -405,11 +405,10 @@ def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, 
     # The result has a line for each stage that was reached: "unpacked", "changed", "ended STATUS". Bytecode follows.
     stage, _, rest = execution.result.partition(b"\n")
     if stage != b"unpacked":
-        why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
-        raise JudgeError(f"the tree could not be made: {why}")
+        raise JudgeError(f"the tree could not be made: {execution.failure_reason}")
     stage, _, rest = rest.partition(b"\n")
     if stage != b"changed":
-        raise BadEdit(f"the patch's files can't be written: {last_line(execution.stderr) or execution.killed_by}")
+        raise BadEdit(f"the patch's files can't be written: {execution.failure_reason}")
     ending, _, bytecode = rest.partition(b"\n")
     digits = ending.removeprefix(b"ended ")
     exit_status = int(digits) if digits.isdigit() and len(digits) <= 3 else None
