@@ -7,6 +7,7 @@ One case is a file ``verdicts/<language>/<name>.<extension>``, the sample, with 
 from __future__ import annotations
 
 import platform
+import subprocess
 import sys
 from collections.abc import Container, Iterable
 from pathlib import Path
@@ -15,6 +16,7 @@ from typing import Any
 import pytest
 
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
+from halo_forge.verifiers.languages.rust import CARGO
 from support.judging import Judges, JudgingCase, read_case, without_repetitions
 
 VERDICTS = Path(__file__).parent / "verdicts"
@@ -94,6 +96,22 @@ def test_cargo_knows_the_systems_crates(judges: Judges) -> None:
     assert verifier.verify(problem, Sample("crates", 0, source)).passed
     unknown = source.replace("itertools::", "no_such_crate::")
     assert verifier.verify(problem, Sample("crates", 0, unknown)).outcome is Outcome.COMPILE_ERROR
+
+
+def test_cargo_takes_the_newest_of_several_versions_of_a_crate(tmp_path: Path) -> None:
+    for major in (1, 2):
+        crate = tmp_path / "registry" / f"twice-{major}.0.0"
+        (crate / "src").mkdir(parents=True)
+        (crate / "Cargo.toml").write_text(f'[package]\nname = "twice"\nversion = "{major}.0.0"\n')
+        (crate / "src" / "lib.rs").write_text(f"pub const MAJOR: u8 = {major};")
+        (crate / ".cargo-checksum.json").write_text('{"files": {}}')
+    work = tmp_path / "work"
+    work.mkdir()
+    (work / "main.rs").write_text('fn main() { print!("{}", twice::MAJOR); }')
+    # The script runs outside the sandbox, because only root could add crates to the system's registry.
+    script = CARGO.compile[2].replace(str(CRATES), str(tmp_path / "registry"))
+    subprocess.run(["sh", "-c", script, "cargo", "rustc", "cc", "main.rs"], cwd=work, check=True)
+    assert subprocess.check_output(work / "program") == b"2"
 
 
 def test_a_compiler_may_have_more_processes_than_the_program(judges: Judges) -> None:

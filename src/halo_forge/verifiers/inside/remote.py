@@ -23,8 +23,9 @@ if TYPE_CHECKING:
 
     from .peer import Peer
 
-COMPARE = "compare a value of their own with"  # for `note_miss`; part of the sentence "the tests … an object of …"
-_BUILTIN_OPERATIONS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float")
+# An action for `note_miss`, which puts it into the message "the tests ACTION an object of the class …".
+COMPARE = "compare a value of their own with"
+_BUILTIN_OPERATIONS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float", "round")
 _OPERATORS = ("getitem", "setitem", "delitem", "contains", "neg", "pos", "abs", "invert")
 _BINARY_OPERATORS = (
     "lt",
@@ -42,7 +43,21 @@ _BINARY_OPERATORS = (
     "and_",
     "or_",
     "xor",
+    "lshift",
+    "rshift",
 )
+
+
+def _leave_block(manager: Any, raise_error: Callable[[], None] | None = None) -> Any:
+    """Call a context manager's ``__exit__``. `raise_error` raises the exception that ended the block, if one did."""
+    try:
+        if raise_error is not None:
+            raise_error()
+    except Exception as error:
+        return type(manager).__exit__(manager, type(error), error, None)  # no traceback: its frames must stay private
+    return type(manager).__exit__(manager, None, None, None)
+
+
 # The operations that can be requested. The process that holds the object calls the function with it and the arguments.
 OPERATIONS: dict[str, Callable[..., Any]] = {
     "call": lambda target, /, *args, **kwargs: target(*args, **kwargs),
@@ -54,7 +69,8 @@ OPERATIONS: dict[str, Callable[..., Any]] = {
     "is_subclass": lambda target, kind: issubclass(kind, target),
     "classes": lambda target: import_paths(type(target)),
     "enter": lambda target: type(target).__enter__(target),
-    "exit": lambda target: type(target).__exit__(target, None, None, None),
+    "exit": _leave_block,
+    "divmod": divmod,
     **{name: getattr(builtins, name) for name in _BUILTIN_OPERATIONS},
     **{name: getattr(operator, name) for name in ("eq", *_OPERATORS, *_BINARY_OPERATORS)},
 }
@@ -100,8 +116,18 @@ class Remote:
     def __delattr__(self, name: str) -> None:
         ask(self, "delete", name)
 
-    def __exit__(self, *error: object) -> Any:
-        return ask(self, "exit")
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> Any:
+        if error is None:
+            return ask(self, "exit")
+        # The message of a failed assertion may contain the expected value, so it is not sent. Nor can the other
+        # process suppress the failure. pytest's own failures are no `Exception`.
+        is_failure = isinstance(error, AssertionError) or not isinstance(error, Exception)
+
+        def raise_error() -> None:  # exceptions cross between the processes only when they are raised
+            raise AssertionError if is_failure else error
+
+        is_suppressed = ask(self, "exit", raise_error)
+        return not is_failure and is_suppressed
 
     def __instancecheck__(self, value: Any) -> bool:
         return type(value) is Remote and ask(self, "is_instance", value) is True
@@ -143,9 +169,9 @@ def _binary_method(operation: str, *, is_reflected: bool = False) -> Callable[[R
 # Define the remaining special methods, such as __len__, __add__ and __radd__. `strip` turns "and_" into "and".
 for _name in ("enter", *_BUILTIN_OPERATIONS, *_OPERATORS):
     setattr(Remote, f"__{_name}__", _forwarding_method(_name))
-for _name in _BINARY_OPERATORS:
+for _name in (*_BINARY_OPERATORS, "divmod"):
     setattr(Remote, f"__{_name.strip('_')}__", _binary_method(_name))
-for _name in _BINARY_OPERATORS[4:]:  # not lt, le, gt and ge, which are each other's reflections
+for _name in (*_BINARY_OPERATORS[4:], "divmod"):  # not lt, le, gt and ge, which are each other's reflections
     setattr(Remote, f"__r{_name.strip('_')}__", _binary_method(_name, is_reflected=True))
 Remote.__doc__ = property(lambda self: ask(self, "get", "__doc__"))  # type: ignore[assignment]
 

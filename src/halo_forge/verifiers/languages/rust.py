@@ -22,8 +22,12 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 _MAIN = re.compile(r"(?:\bpub\s+)?\bfn\s+main\s*\(\s*\)[^{;]*\{")
 # debug_assert is checked too, although optimised builds would omit it.
 _ASSERTION = re.compile(r"(?<![\w:])(?:debug_)?(assert(?:_eq|_ne)?)\s*!")
+_STRING = r"""(?:r#"(?s:.*?)"#|r"[^"]*"|"(?:\\(?s:.)|[^"\\])*")"""  # r#"a"#, r"a" or "a"
+_ATTRIBUTE = rf'#\[(?:{_STRING}|[^\]"])*+\]'  # #[should_panic(expected = "a[0]")]
 # A function with its attributes, which may include #[test].
-_TEST = re.compile(r"((?:#\[[^\]]*\]\s*(?://[^\n]*\n\s*)*)+)(?:pub\s+)?fn\s+(\w+)\s*\(\s*\)([^{;]*)\{")
+_TEST = re.compile(rf"((?:{_ATTRIBUTE}\s*(?://[^\n]*\n\s*)*)+)(?:pub\s+)?fn\s+(\w+)\s*\(\s*\)([^{{;]*)\{{")
+# The message in #[should_panic(expected = "empty")], or in the short form #[should_panic = "empty"].
+_EXPECTED_PANIC = re.compile(rf"should_panic\s*(?:\(\s*expected\s*)?=\s*({_STRING})")
 _MODULE = re.compile(r"\s*(?:pub\s+)?mod\s+(\w+)")  # "mod tests"
 _USE = re.compile(r"^use\s+(?:::)?(\w+)([^;]{0,499});", re.M)  # "use rand::Rng;": the crate, and the rest
 _PATH_PREFIX = re.compile(r"\b(\w+)\s*::")  # "regex" in regex::Regex
@@ -34,6 +38,11 @@ _MAIN_TEMPLATE = """
 extern crate std as {std};
 fn main() {result} {{ let ended = {tests}(); {std}::println!("{marker}"); ended }}
 """
+# As in `cargo test`, the message of the panic must contain the expected text. It is a String if it was formatted.
+_PANIC_TEMPLATE = """assert!(std::panic::catch_unwind(|| {{ {test}(); }}).err().map_or(false, |panic| {{
+    let formatted = panic.downcast_ref::<std::string::String>().map(|message| message.as_str());
+    formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("").contains({expected})
+}}));"""
 
 
 def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
@@ -67,7 +76,8 @@ def _with_main(tests: str) -> str:
             if "#[test]" not in attributes:
                 continue
             if "should_panic" in attributes:
-                calls.append(f"assert!(std::panic::catch_unwind(|| {{ {name}(); }}).is_err());")
+                expected = _EXPECTED_PANIC.search(attributes)
+                calls.append(_PANIC_TEMPLATE.format(test=name, expected=expected[1] if expected else '""'))
             else:
                 calls.append(f"assert!({name}().is_ok());" if "->" in return_type else f"{name}();")
     if not calls:
@@ -79,6 +89,7 @@ def _with_main(tests: str) -> str:
 
 
 def _answer_source(parts: ProgramParts) -> str:
+    """The answer without its own ``main``, and with the prompt's imports and helpers."""
     prompt = _without_unused_crates(parts.prompt, program=parts.prompt_and_answer, prompt=parts.prompt)
     if parts.is_completion:
         return RUST.remove_function("".join(replace(parts, prompt=prompt).complete_function(RUST)), _MAIN)
@@ -113,6 +124,7 @@ printf '[package]\\nname = "program"\\nversion = "0.0.0"\\nedition = "2021"\\n[d
 for place in /usr/share/cargo/registry/*/; do
     [ -d "$place" ] || continue  # there are none
     crate=$(basename "$place" | sed -E 's/-[0-9]+[.].*$//'); name=$(echo "$crate" | tr - _)
+    grep -qxF "$crate = \\"*\\"" Cargo.toml && continue  # several versions are installed; cargo takes the newest
     grep -qE "(^|[^A-Za-z0-9_])$name(::|;| as )" "$source" && echo "$crate = \\"*\\"" >>Cargo.toml
 done
 export CARGO_HOME=$PWD/.cargo CARGO_TARGET_DIR=target CARGO_BUILD_JOBS=2 RUSTC=$rustc
