@@ -29,6 +29,8 @@ class Words:
     def prepare(self, languages):
         if FAULT == "prepare":
             raise ValueError("no licence\\nfor this machine")
+        if FAULT == "ctrl-c":
+            raise KeyboardInterrupt
         return {}
 
     def verify(self, problem, sample):
@@ -90,6 +92,11 @@ def test_a_plug_in_that_does_not_start(ready: CommandLine, fault: str, target: s
     assert says in answer.complaint
     assert "'words'" in answer.complaint
     assert not (ready.directory / "x.samples.jsonl").exists()
+
+
+def test_a_plug_in_is_not_blamed_for_ctrl_c(ready: CommandLine) -> None:
+    answer = ready(*SCORE, "x.json", "--verifier", "words", env=plugged(ready, "ctrl-c"))
+    assert answer.status == 130, answer.err
 
 
 def test_a_plug_in_that_fails_on_samples(ready: CommandLine) -> None:

@@ -178,7 +178,7 @@ def read_items(
 
     Args:
         skip: a predicate for JSONL lines to leave unparsed. It is not called for the first line.
-        allows_spread: whether the file may be a single pretty-printed JSON object.
+        allows_multiline_object: whether the file may be a single pretty-printed JSON object.
     """
     lines = _numbered_lines(stream, source)
     # The first non-blank line determines the format.
@@ -194,12 +194,12 @@ def read_items(
     if first_line_bytes.startswith(spreadsheets.ZIP_MAGIC):  # .xlsx
         yield from spreadsheets.read_workbook(first_line_bytes + _read(stream.read, _ALL, source), source)
         return
+    blank_lines = b"\n" * (len(head) - 1)  # so that an error names the right line
     if _LIST_START.match(first_line_bytes):  # one JSON list
-        yield from _list_items(first_line_bytes, stream, source)
+        yield from _list_items(blank_lines + first_line_bytes, stream, source)
         return
     if allows_multiline_object and first_line_bytes.strip() == b"{":  # one pretty-printed object
-        blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
-        value, has_nan = _parse_json(blank_lines + first_line_bytes.decode() + read_text(stream, source), source)
+        value, has_nan = _parse_json((blank_lines + first_line_bytes).decode() + read_text(stream, source), source)
         yield Record(1, value, has_nan=has_nan)
         return
     if not _OBJECT_START.match(first_line_bytes):  # may be CSV, or JSONL that starts with a comment

@@ -245,7 +245,8 @@ def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None
         return None
     if language is Language.BASH:
         return "'tests' for bash without an 'entry_point'; add the name of the function"
-    uses_asserts = language is Language.PYTHON and fields.framework in (None, Framework.ASSERTS)
+    framework = (fields.framework or Framework.ASSERTS).strip().lower()
+    uses_asserts = language is Language.PYTHON and framework == Framework.ASSERTS
     if uses_asserts and defines_check(fields.tests):
         return "'tests' defines check(candidate) without an 'entry_point'; add the name of the function"
     return None

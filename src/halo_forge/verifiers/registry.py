@@ -107,7 +107,7 @@ class PluginVerifier:
     def _wrap_plugin_errors(self, failure_text: str) -> Iterator[None]:
         try:
             yield
-        except HaloForgeError:
+        except (HaloForgeError, KeyboardInterrupt):
             raise
         except BaseException as error:
             raise ToolchainError(

@@ -287,6 +287,7 @@ BAD_RECORDS: list[tuple[dict[str, Any], str]] = [
     ({"prompt": "p", "comparison": "numeric", "tolerance": -1, "expected_output": ""}, "'tolerance' must be 0 or more"),
     ({"prompt": "p", "prompt_is_code": "yes"}, "'prompt_is_code' must be true or false, not a string"),
     ({"prompt": "p", "entry_point": "f()", "tests": CHECK}, "'entry_point' must be the bare name of a function"),
+    ({"prompt": "p", "tests": CHECK, "framework": "Asserts"}, "'tests' defines check(candidate) without"),
     ({"prompt": "p", "tests": CHECK}, "'tests' defines check(candidate) without an 'entry_point'; add the name"),
 ]  # fmt: skip
 
@@ -334,6 +335,11 @@ class TestFaults:
         path.write_bytes(gzip.compress(b" " * 3 * 1024**2))
         advice = "make this row smaller, or if the line has several rows, write one object a line"
         assert fault(path) == f"{path}:1: longer than 2 MB; {advice}"
+
+    def test_blank_lines_before_a_list_count(self, tmp_path: Path) -> None:
+        path = tmp_path / "p.json"
+        path.write_text('\n\n[\n{"prompt": oops}]')
+        assert "at line 4, column 12" in fault(path)
 
     def test_a_list_too_long_to_hold(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(problem_files, "MAX_LINE_BYTES", 2 * 1024**2)
