@@ -98,6 +98,16 @@ def test_cargo_knows_the_systems_crates(judges: Judges) -> None:
     assert verifier.verify(problem, Sample("crates", 0, unknown)).outcome is Outcome.COMPILE_ERROR
 
 
+@pytest.mark.parametrize("name", ["rustc", "cargo"])
+def test_an_integer_overflow_panics_in_rust_only_with_tests(name: str, judges: Judges) -> None:
+    verifier = judges.verifier(Language.RUST, Limits(), name)
+    mean = "fn mean(a: &str, b: u8) -> u8 { (a.parse::<u8>().unwrap() + b) / 2 }\n"
+    tested = Problem("mean", "", Language.RUST, tests='fn main() { assert!(mean("200", 100) < 200); }')
+    assert verifier.verify(tested, Sample("mean", 0, mean)).outcome is Outcome.RUNTIME_ERROR
+    printed = Problem("mean", "", Language.RUST, cases=(Case("", "22"),))
+    assert verifier.verify(printed, Sample("mean", 0, mean + 'fn main() { print!("{}", mean("200", 100)); }')).passed
+
+
 def test_cargo_takes_the_newest_of_several_versions_of_a_crate(tmp_path: Path) -> None:
     for major in (1, 2):
         crate = tmp_path / "registry" / f"twice-{major}.0.0"

@@ -95,7 +95,10 @@ def run(candidate: Candidate) -> NoReturn:
         exit_process()
     if shared is not None:
         _share(candidate, **shared)
-    candidate.send({"names": candidate.names()})
+    names = candidate.names()
+    # The tests may raise the solution's own exceptions, in a callback or in a ``with`` block.
+    candidate.exception_classes |= {name: module.__dict__[name] for name, kind in names.items() if type(kind) is list}
+    candidate.send({"names": names})
     while True:
         candidate.serve(candidate.receive())
 

@@ -27,6 +27,9 @@ _FROM_SOLUTION = "raised by the solution"  # a key in an exception's `__dict__` 
 _SOLUTION_MODULE_NUMBER = 0  # the number under which the candidate holds the solution's module
 _EXIT_TIMEOUT_S = 0.5  # enough on a busy machine
 _INSPECTED_ATTRIBUTES = frozenset({"__signature__", "__defaults__"})  # attributes that `inspect` reads from a function
+# Each process has its own copy of these, and does not see the other's later changes.
+_MUTABLE = frozenset({list, dict, set, bytearray})
+_SHARE = "share a list, dict or set with"
 
 
 class Tester(Peer):
@@ -88,12 +91,19 @@ class Tester(Peer):
 
     def ask(self, operation: str, number: int, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         self.was_used = self.was_used or not self.is_collecting
+        if operation == "enter":  # a context manager usually acts on state that the tests share with it
+            self.note("use a context manager of the solution")
         if operation != "call":
-            return super().ask(operation, number, args, kwargs)
+            value = super().ask(operation, number, args, kwargs)
+            if operation == "get" and type(value) in _MUTABLE and number in self._remotes:
+                self.note_miss(self._remotes[number], _SHARE)
+            return value
         self.last_call = None  # reset first: the call may raise, and a large old value should be freed now
         value = super().ask(operation, number, args, kwargs)
         shown_args = None if kwargs or self._changed_arguments else args
         self.last_call = (shown_args, value)
+        if type(value) is Remote and not _MUTABLE.isdisjoint(map(type, (*args, *kwargs.values()))):
+            self.note_miss(value, _SHARE)  # the new object may keep the argument, and change it later
         return value
 
     def read_answer(self, answer: dict[str, Any], arguments: list[Any]) -> Any:

@@ -42,7 +42,7 @@ fn main() {result} {{ let ended = {tests}(); {std}::println!("{marker}"); ended 
 _PANIC_TEMPLATE = """assert!(std::panic::catch_unwind(|| {{ {test}(); }}).err().map_or(false, |panic| {{
     let formatted = panic.downcast_ref::<std::string::String>().map(|message| message.as_str());
     formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("").contains({expected})
-}}));"""
+}}), "assertion failed: {test} did not panic as expected");"""
 
 
 def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
@@ -153,33 +153,27 @@ _FAILED_ASSERTION = re.compile(rb"\bassertion .*failed")
 _NO_TESTS = "fn main() {}"
 _RUSTC = Tool("rustc", "apt install rustc", locate=_resolve_rustup)
 _CC = Tool("cc", "apt install gcc libc6-dev")
+_RUSTC_START = ("{rustc}", "--crate-type=bin", "--cap-lints=allow", "--error-format=human", "--color=never")
+_RUSTC_END = ("{flags}", "-C", "linker={cc}", "-o", "program", "{source}")
+_CARGO_START = ("/bin/sh", "-c", _CARGO_BUILD_SCRIPT, "{cargo}", "{rustc}", "{cc}", "{source}")
+# With tests, an integer overflow panics, as in `cargo test` and MultiPL-E. Otherwise it wraps, as in online judges.
+_RUSTC_FOR_TESTS = (*_RUSTC_START, "-C", "overflow-checks=on", *_RUSTC_END)
+_CARGO_FOR_TESTS = (*_CARGO_START, "--config", "profile.release.overflow-checks=true", "{flags}")
 RUSTC = CompiledLanguage(
     language=Language.RUST,
     names="main.rs",
     tools=(_RUSTC, _CC),
-    compile=(
-        "{rustc}",
-        "--crate-type=bin",
-        "--cap-lints=allow",
-        "--error-format=human",
-        "--color=never",
-        "{flags}",
-        "-C",
-        "linker={cc}",
-        "-o",
-        "program",
-        "{source}",
-    ),
+    compile=(*_RUSTC_START, *_RUSTC_END),
     flags=("--edition=2021", "-C", "opt-level=2", "-C", "codegen-units=1"),
     self_test='fn main() { println!("ready"); }\n',
-    tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, empty=_NO_TESTS),
+    tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, _RUSTC_FOR_TESTS, empty=_NO_TESTS),
 )
 CARGO = replace(
     RUSTC,
     tools=(Tool("cargo", "apt install cargo", locate=_resolve_rustup), _RUSTC, _CC),
-    compile=("/bin/sh", "-c", _CARGO_BUILD_SCRIPT, "{cargo}", "{rustc}", "{cc}", "{source}", "{flags}"),
+    compile=(*_CARGO_START, "{flags}"),
     flags=("--release",),
-    tests=JoinedTests(join, _FAILED_ASSERTION, empty=_NO_TESTS),
+    tests=JoinedTests(join, _FAILED_ASSERTION, _CARGO_FOR_TESTS, empty=_NO_TESTS),
 )
 
 TOOLCHAINS = {"rustc": RUSTC, "cargo": CARGO}

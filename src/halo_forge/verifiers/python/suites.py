@@ -36,7 +36,7 @@ _PYTEST_FIXTURES = re.compile(r"^def (setup|teardown)_(function|module)\b", re.M
 _SHARED_STATE_USE = re.compile(  # calls such as "patch(", fixtures such as "capsys", assignments such as "sys.stdin ="
     r"\b(patch(\.\w+)?|seed|chdir|putenv|redirect_std\w+|assertLogs|assertWarns\w*|warns|catch_warnings|gcf|gca"
     r"|addHandler|signature|getsource|setlocale|getcontext)\("
-    r"|\b(monkeypatch|mocker|capsys|capfd|caplog|recwarn|await|asyncio)\b"
+    r"|\b(monkeypatch|mocker|capsys|capfd|caplog|recwarn|await|asyncio|__cause__|__context__|__traceback__)\b"
     r"|\b(environ\[[^\]]*\]|sys\.(std\w+|argv)|builtins\.\w+) *=[^=]"
 )
 
