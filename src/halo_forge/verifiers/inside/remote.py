@@ -45,6 +45,7 @@ _BINARY_OPERATORS = (
     "xor",
     "lshift",
     "rshift",
+    "divmod",
 )
 
 
@@ -70,9 +71,10 @@ OPERATIONS: dict[str, Callable[..., Any]] = {
     "classes": lambda target: import_paths(type(target)),
     "enter": lambda target: type(target).__enter__(target),
     "exit": _leave_block,
-    "divmod": divmod,
-    **{name: getattr(builtins, name) for name in _BUILTIN_OPERATIONS},
-    **{name: getattr(operator, name) for name in ("eq", *_OPERATORS, *_BINARY_OPERATORS)},
+    **{
+        name: getattr(operator, name, None) or getattr(builtins, name)
+        for name in ("eq", *_BUILTIN_OPERATIONS, *_OPERATORS, *_BINARY_OPERATORS)
+    },
 }
 _FORWARDED_DUNDERS = frozenset(
     {
@@ -169,9 +171,9 @@ def _binary_method(operation: str, *, is_reflected: bool = False) -> Callable[[R
 # Define the remaining special methods, such as __len__, __add__ and __radd__. `strip` turns "and_" into "and".
 for _name in ("enter", *_BUILTIN_OPERATIONS, *_OPERATORS):
     setattr(Remote, f"__{_name}__", _forwarding_method(_name))
-for _name in (*_BINARY_OPERATORS, "divmod"):
+for _name in _BINARY_OPERATORS:
     setattr(Remote, f"__{_name.strip('_')}__", _binary_method(_name))
-for _name in (*_BINARY_OPERATORS[4:], "divmod"):  # not lt, le, gt and ge, which are each other's reflections
+for _name in _BINARY_OPERATORS[4:]:  # not lt, le, gt and ge, which are each other's reflections
     setattr(Remote, f"__r{_name.strip('_')}__", _binary_method(_name, is_reflected=True))
 Remote.__doc__ = property(lambda self: ask(self, "get", "__doc__"))  # type: ignore[assignment]
 
