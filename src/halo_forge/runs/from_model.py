@@ -71,7 +71,7 @@ from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
-from halo_forge.store.files import store_errors
+from halo_forge.store.files import has_content, store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import OnVerdict, Quota, StoredProgress, peek
@@ -159,7 +159,7 @@ class FromModel:
             raise ModelError(f"there is no file {model.path}")
         # With --sampling model, the settings are not known yet, so they can't be compared with the stored ones.
         stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
-        if stored is not None and files.samples.exists() and files.samples.stat().st_size:
+        if stored is not None and has_content(files.samples):
             if step_limit.raises_limit(stored, spec):
                 step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_flags()})
                 stored = step_limit.with_limit(stored, spec.max_steps)

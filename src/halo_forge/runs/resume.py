@@ -23,7 +23,7 @@ from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.files import store_errors
+from halo_forge.store.files import has_content, store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
@@ -225,7 +225,7 @@ def _binding_hashes(files: RunFiles, stored: JSONObject, requested: JSONObject) 
 def _is_empty(files: RunFiles) -> bool:
     """Whether a run ended before its first sample, for example because a server refused an option."""
     kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
-    return not any(path.exists() and path.stat().st_size for path in kept)
+    return not any(map(has_content, kept))
 
 
 def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:

@@ -71,7 +71,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> i
         files.atomic_write(paths.plan, [encode_document(requested)])
 
     for part in SPLITS:  # after the plan, which identifies them as ours
-        if not paths.ids(part).exists() or not paths.ids(part).stat().st_size:
+        if not files.has_content(paths.ids(part)):
             files.atomic_write(paths.ids(part), (f"{name}\n".encode() for name in getattr(plan, part)))
     _write_sessions(paths, [*sessions, {"started_at": time.time()}])
     return len(sessions)
@@ -116,8 +116,7 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
     is_tested = paths.final.exists() or any(paths.also.glob("*/final.run.json"))
     changeable = ("control",) if is_tested else _CHANGEABLE_FIELDS
 
-    first_samples = RunFiles.of(paths.cycle(1).samples).samples
-    if first_samples.exists() and first_samples.stat().st_size:
+    if files.has_content(RunFiles.of(paths.cycle(1).samples).samples):
         return changeable
     return (*changeable, "teacher")  # so that a wrong address can be corrected
 

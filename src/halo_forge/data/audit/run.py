@@ -63,7 +63,7 @@ class AuditFiles:
     def back_up(self) -> None:
         """Keep copies of an earlier audit. The files stay, because they also have the problems that are not chosen."""
         for path in (self.ids, self.lines):
-            if path.exists() and path.stat().st_size:
+            if disk.has_content(path):
                 disk.atomic_write(free_backup_path(path), [path.read_bytes()])
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from halo_forge._util.lru import LruCache
 from halo_forge._util.scripts import source_file
 from halo_forge.types import Language
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
@@ -25,6 +26,7 @@ _ONLY_JEST = re.compile(
 )
 
 
+@LruCache  # each framework asks, for each sample
 def _framework(tests: str) -> str | None:
     """The framework that the tests import, or whose functions they call without defining them."""
     if imported := _IMPORTS.search(tests):

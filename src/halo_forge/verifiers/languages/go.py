@@ -103,11 +103,7 @@ def join(parts: ProgramParts) -> Program:
         unused = [spec for spec in own_specs if spec not in given_specs and _local_package_name(spec) not in used]
     # Missing imports are added, except to a complete answer that has imports of its own.
     addable = () if own_specs and not parts.is_completion else _PACKAGES
-    marker_imports = (
-        'haloForgeOS "os"',
-        'haloForgeSyscall "syscall"',
-        'haloForgeTesting "testing"',
-    )  # for end.go
+    marker_imports = ('haloForgeOS "os"', 'haloForgeSyscall "syscall"', 'haloForgeTesting "testing"')  # for end.go
     files = {
         _SOLUTION: package + _import_line([*own_specs, *given_specs], answer, always=unused, stdlib=addable) + answer,
         _TESTS: package + _import_line(given_specs, wrapped_tests, marker_imports, _PACKAGES) + wrapped_tests,

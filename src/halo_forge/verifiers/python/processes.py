@@ -17,7 +17,7 @@ from halo_forge.types import Language, Problem, SampleForm
 from halo_forge.verifiers.inside.names import SOLUTION_MODULE, free_names, stubs
 from halo_forge.verifiers.inside.source import UNPARSABLE, prompt_prelude
 from halo_forge.verifiers.inside.syntax import bound_names, is_test_case, nodes_of
-from halo_forge.verifiers.python.suites import PURE_MODULES, UNSAFE_NAMES
+from halo_forge.verifiers.python.suites import PURE_MODULES, UNSAFE_NAMES, suite_fields
 
 OWN_SUITE_START = '_helper = {"__name__": "helper"}'  # suites that halo-forge writes are made for two processes
 
@@ -57,7 +57,7 @@ def _replaces_a_builtin(problem: Problem) -> bool:
 
 @LruCache
 def _are_plain(tests: str, preamble: str | None, prompt: str | None, candidate: str | None) -> bool:
-    entry_point = re.split(r"[.(]", candidate or "")[0]
+    entry_point = suite_fields(tests, prompt, candidate, preamble)["entry_point"] or ""
     tree, given = ast.parse(tests, "/tests.py"), ast.parse(preamble or "", "preamble.py")
     given.body += prompt_prelude(prompt or "", entry_point or None).body
     if given.body and _has_state(given, tree):

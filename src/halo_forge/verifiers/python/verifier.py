@@ -196,9 +196,8 @@ class PythonVerifier:
             payload=json.dumps(payload).encode() + b"\n" + attachment,
             zygote=zygote,
         )
-        if (
-            bytecode and is_repeatable and not problem.in_process
-        ):  # one tester can serve many samples (`inside.serving`)
+        # One tester can serve many samples (`inside.serving`).
+        if bytecode and is_repeatable and not problem.in_process:
             command = replace(command, uses_server=True)
         execution = self._run(command)
         return execution, read_report(execution.result, nonce), limits
