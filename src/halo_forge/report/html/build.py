@@ -44,7 +44,7 @@ from halo_forge.results.tries import first_try, solved_in_any_try
 from halo_forge.results.unfinished import is_running
 from halo_forge.types import Caveat, Outcome
 
-_MAX_SETTING_CHARS = 160
+MAX_SETTING_CHARS = 160
 _MIN_STAGES = 3  # the fewest training stages for which a curve is drawn
 _MAX_TABLE_KS = 12  # maximum number of k values in the table of a curve
 _HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # at the end of a setting, as in "humaneval 3fa9c2d10b7e4a55"
@@ -366,11 +366,11 @@ def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, S
     for name in dict.fromkeys(name for model_settings in settings for name in model_settings):
         values = [model_settings.get(name, "") for model_settings in settings]
         if len(set(values)) > 1:
-            yield name, [excerpt(value, _MAX_SETTING_CHARS, values) for value in values], True
+            yield name, [excerpt(value, MAX_SETTING_CHARS, values) for value in values], True
             continue
         value = _HASH.sub("", values[0]) if name.endswith(("hash", "prompts")) else values[0]
         if value not in _UNSET_VALUES:
-            yield name, [excerpt(value, _MAX_SETTING_CHARS, ())] * len(values), False
+            yield name, [excerpt(value, MAX_SETTING_CHARS, ())] * len(values), False
 
 
 def flat_settings(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge._util.truncate import truncate
+from halo_forge._util.truncate import excerpt, truncate
 from halo_forge.errors import pluralise
 from halo_forge.report.comparison_text import Cell, rate_cell
 from halo_forge.report.html import charts
-from halo_forge.report.html.build import Content, flat_settings
+from halo_forge.report.html.build import MAX_SETTING_CHARS, Content, flat_settings
 from halo_forge.report.html.parts import Section, Table, text_lines
 from halo_forge.report.numbers import format_points
 from halo_forge.report.raft_text import (
@@ -50,7 +50,9 @@ def raft_content(run: RaftRun) -> Content:
         remarks=list(sentences(run)),
         models=[run.model],
         sections=list(_sections(run)),
-        settings=[(name, [truncate(text, 160)], False) for name, text in flat_settings(run.plan_without_ids)],
+        settings=[
+            (name, [excerpt(text, MAX_SETTING_CHARS, ())], False) for name, text in flat_settings(run.plan_without_ids)
+        ],
     )
 
 
