@@ -115,6 +115,8 @@ class FindingCollector:
                 return FileFinding("unread_key", what, advice)
         if isinstance(record.data[key], bool):  # a flag holds neither tests nor input
             return None
+        if record.data[key] == problem.tests:  # a copy of the tests that are read
+            return None
         if is_test_key_name(key):
             advice = "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
             return FileFinding("unread_key", what + _NO_TESTS_WARNING if untested else what, advice)

@@ -36,6 +36,11 @@ def test_tests_or_input_that_are_not_read_are_named_beside_those_that_are(tmp_pa
     assert found.startswith(f"1 problem has the key {key!r}, which is not read; if it ")
 
 
+def test_a_copy_of_the_tests_under_another_key_loses_nothing(tmp_path: Path) -> None:
+    tests = "assert add(1, 2) == 3"
+    assert warnings(tmp_path, {"prompt": "Write a Python function add.", "tests": tests, "test_code": tests}) == ()
+
+
 def misspellings() -> list[tuple[str, str]]:
     """Each key of the format with its last letter twice, in camel case, and with two letters exchanged."""
     found = []
