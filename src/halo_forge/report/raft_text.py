@@ -11,10 +11,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from rich.console import Console, ConsoleOptions, RenderableType
+from rich.padding import Padding
 from rich.text import Text
 
+from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
-from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines, severity_of
 from halo_forge.report.comparison_terminal import fitted_tables
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
 from halo_forge.report.numbers import (
@@ -44,6 +46,7 @@ from halo_forge.types import JSONObject
 FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from chance
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
 _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
+_DETAILS = ("energy", "gradient norm", "steps", "time", "compile rate", "loss")  # the least needed columns first
 
 
 def headline(run: RaftRun) -> str:
@@ -133,14 +136,17 @@ def sentences(run: RaftRun) -> Iterator[str]:
         yield f"This run was {resumed}."
 
 
-def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
+def warning_lines(run: RaftRun, *, is_brief: bool = False) -> Iterator[CaveatLine]:
     """Warnings about the run's numbers: the tests' caveats, other caveats, and differences in test conditions.
 
-    A kind of caveat that only the cycles have is shown once, for the latest cycle.
+    A kind of caveat that only the cycles have is shown once, for the latest cycle. With `is_brief`, the tests on other
+    sets add only new kinds, and faults that make their own numbers wrong.
     """
     test_caveats = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
     for title, further in run.further.items():
-        shown = {caveat.kind for _, caveat in test_caveats} if further is run.greedy else set()
+        shown = {caveat.kind for _, caveat in test_caveats}
+        if further is not run.greedy:
+            shown = {c.kind for _, c in test_caveats if is_brief and severity_of(c) is not Severity.FAULT}
         for name, test in further.tests.items():
             test_caveats += [(f"{name}, {title}", caveat) for caveat in test.caveats if caveat.kind not in shown]
     cycle_caveats = {}
@@ -211,7 +217,8 @@ def _about_tests(run: RaftRun) -> Iterator[str]:
     if test.problems < FEW_TEST_PROBLEMS:
         warning = f" With fewer than {FEW_TEST_PROBLEMS}, a real gain is hard to tell from luck."
     yield f"Tested on {pluralise(test.problems, 'problem')} that no cycle trained on, {each} each.{warning}"
-    yield "pass@1 counts right answers that were cut off too; strict pass@1 only those that ended by themselves."
+    if any(figures.strict_pass_at_1 != figures.pass_at_1 for figures in run.tests.values()):
+        yield "pass@1 counts right answers that were cut off too; strict pass@1 only those that ended by themselves."
     if run.is_agent:
         yield (
             "The format rate counts episodes that finished without a format error and changed a file, right or wrong. "
@@ -270,7 +277,8 @@ def measure_table(run: RaftRun) -> Table:
         for measure, rate in rates.items():
             rows.setdefault(measure, {"test problems": Cell(measure)})[model] = rate_cell(rate)
     for measure, further in run.further.items():
-        rows[measure] = {"test problems": Cell(measure)}
+        name, separator, prompts = measure.partition(" on ")
+        rows[measure] = {"test problems": Cell(name, separator.lstrip() + prompts)}
         for model in run.tests or further.tests:
             rows[measure][model] = rate_cell(further.tests[model].pass_at_1) if model in further.tests else Cell(NONE)
     return list(rows.values())
@@ -307,17 +315,32 @@ class _RunView:
         run = self.run
         yield Text(verdict_sentence(run), "bold")
         yield Text(headline(run))
-        for rows in (cycle_table(run), measure_table(run)):
+        cycles, warnings = cycle_table(run), list(warning_lines(run, is_brief=not is_verbose()))
+        shown_cycles = cycles if is_verbose() else _narrowed(cycles, console)
+        for rows in (shown_cycles, measure_table(run)):
             for table in fitted_tables(rows, console):
                 yield Text()
                 yield table
-        if lines := list(warning_lines(run)):
+        if warnings:
             yield Text()
-            yield from lines
+            yield from warnings
+
         for pair, differences in all_differences(run).items():
             yield Text()
             yield Text(pair_label(pair), "bold")
             for difference in differences:
-                yield Text(f"  {difference_in_words(difference)}", _VERDICT_STYLES.get(difference.verdict, ""))
+                line = Text(difference_in_words(difference), _VERDICT_STYLES.get(difference.verdict, ""))
+                yield Padding.indent(line, 2)
+
         yield Text()
         yield from map(Text, sentences(run))
+        if shown_cycles != cycles or warnings != list(warning_lines(run)):
+            yield Text("--verbose shows all columns, and the warnings of every set.", "dim")
+
+
+def _narrowed(cycles: Table, console: Console) -> Table:
+    """The table of cycles without as many of its details as keep it from fitting the window."""
+    for title in _DETAILS:
+        if len(fitted_tables(cycles, console)) > 1:
+            cycles = [{name: cell for name, cell in row.items() if name != title} for row in cycles]
+    return cycles

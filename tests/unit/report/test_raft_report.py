@@ -35,6 +35,28 @@ def test_no_line_is_wider_than_the_window_and_none_is_cut(width: int) -> None:
     assert "…" not in text
 
 
+def test_at_80_columns_the_cycles_are_one_table_and_verbose_shows_the_rest(monkeypatch: pytest.MonkeyPatch) -> None:
+    text = shown(summary(), 80)
+    assert len(re.findall(r"(?m)^cycle ", text)) == 1
+    assert "dev pass@1" in text
+    assert "--verbose shows" in text
+    monkeypatch.setenv("HALO_FORGE_VERBOSE", "1")
+    assert "gradient norm" in shown(summary(), 80)
+
+
+def test_other_sets_repeat_no_warning_unless_their_numbers_are_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
+    def with_caveats(what: str) -> JSONObject:
+        test: JSONObject = without_sham(summary())["test"]
+        test["final"]["caveats"] = [{"kind": kind, "what": f"{kind} {what}"} for kind in ("cut_off", "not_judged")]
+        return test
+
+    other = with_caveats("there") | {"prompts": "humaneval", "temperature": 0}
+    data = without_sham(summary()) | {"test": with_caveats("here"), "also": [other]}
+    assert re.findall(r"\w+ t?here", shown(data)) == ["not_judged here", "not_judged there", "cut_off here"]
+    monkeypatch.setenv("HALO_FORGE_VERBOSE", "1")
+    assert "cut_off there" in shown(data)
+
+
 def test_the_headroom_is_named() -> None:
     data = summary()
     base = data["test"]["baseline"]["pass_at_k"]
