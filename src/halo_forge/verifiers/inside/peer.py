@@ -84,7 +84,7 @@ class Peer:
         self._objects: list[Any] = []  # the objects that the other process may use by proxy; the index is their number
         self._numbers: dict[int, int] = {}  # id(object) -> number; ids stay unique, as `_objects` keeps them alive
         self._remotes: dict[int, Remote] = {}  # the proxies for the other process's objects, by number
-        self._classes: dict[int, list[list[str]]] = {}  # cache of `classes_of`, by the remote object's number
+        self._classes: dict[int, list[list[str]]] = {}  # the `import_paths` of each remote object, by its number
         self._lock = RLock()  # one thread at a time sends requests
 
     def send(self, message: dict[str, Any]) -> None:
@@ -147,19 +147,16 @@ class Peer:
 
     def class_of(self, remote: Remote) -> type:
         """The most specific class of a remote object that this process also has and trusts; otherwise `Remote`."""
-        for module, name in self.classes_of(remote):
-            kind = self.copies.shared_class(name) or library_class(module, name) or _UNEXPORTED_BUILTINS.get(name)
-            if kind is not None and _is_trusted_class(kind):
-                return kind
-        return Remote
-
-    def classes_of(self, remote: Remote) -> list[list[str]]:
-        """The class of a remote object and its bases, as the other process reports them; see `import_paths`."""
         number = number_of(remote)
         if number not in self._classes:
             paths = Peer.ask(self, "classes", number, (), {})  # this does not count as a use of the solution
             self._classes[number] = [[str(module), str(name)] for module, name in paths]
-        return self._classes[number]
+
+        for module, name in self._classes[number]:
+            kind = self.copies.shared_class(name) or library_class(module, name) or _UNEXPORTED_BUILTINS.get(name)
+            if kind is not None and _is_trusted_class(kind):
+                return kind
+        return Remote
 
     def perform(self, operation: str, target: Any, args: list[Any], kwargs: dict[str, Any]) -> Any:
         """Perform an operation that the other process requested."""
