@@ -117,14 +117,12 @@ class _Plugin:
         return report
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        is_whole_test = type(report) is pytest.TestReport  # not a subtest
         if report.failed:
             self._failed_ids.add(report.nodeid)
             self._record_failure(report)
-        elif self._solution_skipped:  # a failure even if the tests may skip some of their own
-            self._failed_ids.add(report.nodeid)
-            self._record.fail_with("wrong_answer", f"{report.nodeid.partition('::')[2]}: the solution skipped it")
-        elif type(report) is pytest.TestReport and (report.skipped or hasattr(report, "wasxfail")):  # not a subtest
-            is_failure = self._record.skip(report.nodeid.partition("::")[2])
+        elif self._solution_skipped or (is_whole_test and (report.skipped or hasattr(report, "wasxfail"))):
+            is_failure = self._record.skip(report.nodeid.partition("::")[2], by_solution=self._solution_skipped)
             (self._failed_ids if is_failure else self._uncounted_ids).add(report.nodeid)
         if report.when == "teardown":
             self._finished_ids.add(report.nodeid)

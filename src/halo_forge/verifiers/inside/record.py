@@ -108,11 +108,12 @@ class Record:
             self.outcome, self._detail = outcome, detail[:MAX_DETAIL_CHARS]
             self.write({"outcome": self.outcome, "detail": self._detail})
 
-    def skip(self, test: str) -> bool:
-        """Record that a test was skipped. Returns whether that is a failure."""
-        if not self.allows_skips:
+    def skip(self, test: str, *, by_solution: bool) -> bool:
+        """Record that a test was skipped. Returns whether that is a failure, as it always is `by_solution`."""
+        is_failure = by_solution or not self.allows_skips
+        if is_failure:
             self.fail_with("wrong_answer", f"{test}: the solution skipped it")
-        return not self.allows_skips
+        return is_failure
 
     def fail_problem(self, reason: str) -> None:
         """Record that no answer to this problem can be judged."""

@@ -68,11 +68,8 @@ class _CountingResult(unittest.TestResult):
 
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
         error = sys.exc_info()[1]
-        if error is not None and self._record.tester.is_from_solution(error):  # a failure even if the tests may skip
-            self._has_failed = True
-            self._record.fail_with("wrong_answer", f"{_name_in_module(test)}: the solution skipped it")
-        else:
-            self._has_failed |= self._record.skip(_name_in_module(test))  # true if skips are not allowed
+        by_solution = error is not None and self._record.tester.is_from_solution(error)
+        self._has_failed |= self._record.skip(_name_in_module(test), by_solution=by_solution)
         self._is_counted = self._is_counted and isinstance(test, _SUBTEST_CLASS)  # a subtest skips only itself
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
