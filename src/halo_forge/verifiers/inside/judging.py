@@ -21,6 +21,7 @@ import contextlib
 import ctypes
 import json
 import os
+import sys
 import time
 
 from .candidate import Candidate, run
@@ -136,7 +137,7 @@ def _create_suite(payload: dict[str, Any], attachment: bytes, module: str) -> Su
         if attachment:
             from .packages import Packages
 
-            Packages(attachment).install()
+            sys.meta_path.append(Packages(attachment))
         from .pytest_suite import run_tests
     elif payload["framework"] == "unittest":
         from .unittest_suite import run_tests

@@ -7,7 +7,6 @@ solution's reach.
 from __future__ import annotations
 
 import marshal
-import sys
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 
@@ -25,10 +24,6 @@ class Packages(MetaPathFinder, Loader):
     def __init__(self, data: bytes) -> None:
         """Load the output of `verifiers.python.shipped.pytest_packages`: paths and bytecode by module name."""
         self._modules: dict[str, tuple[str, bytes]] = marshal.loads(data)
-
-    def install(self) -> None:
-        """Make the modules importable."""
-        sys.meta_path.append(self)
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None

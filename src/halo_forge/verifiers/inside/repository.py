@@ -30,7 +30,6 @@ from .splicing import NoFunction, splice
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from types import ModuleType
     from typing import Any
 
     Write = Callable[..., None]
@@ -61,8 +60,9 @@ def main(argv: list[str]) -> None:
     os.environ["PYTHONPATH"] = os.pathsep.join(roots)  # for programs that the tests start
     write(started=True)
     if job == "survey":
-        plugins = _import_plugins()
-        write(status=plugins.run_pytest(payload["paths"], plugins.Survey(write, payload["functions"])))
+        from .repository_tests import Survey, run_pytest  # imported late, because pytest may depend on the project
+
+        write(status=run_pytest(payload["paths"], Survey(write, payload["functions"])))
     elif job == "tests":
         copies = ProjectCopies(payload["shared"], is_tester=True)
         _run_tests(payload, write, ProjectTester(stdin, stdout, copies))
@@ -82,12 +82,6 @@ def _make_report_writer(fd: int) -> Write:
         file.write(dumps(line) + "\n")
 
     return write
-
-
-def _import_plugins() -> ModuleType:
-    from . import repository_tests  # imported late, because pytest may depend on the project
-
-    return repository_tests
 
 
 def _outline(sources: dict[str, str], write: Write) -> None:
@@ -144,10 +138,11 @@ def _run_tests(payload: dict[str, Any], write: Write, tester: ProjectTester | No
             tester.receive()  # wait for the message that the answer parses
         except OtherSideGone:
             return
-    plugins = _import_plugins()
+    from .repository_tests import JudgingReporter, run_pytest  # imported late, as in `main`
+
     files = list(dict.fromkeys(test.partition("::")[0] for test in payload["tests"]))
     try:
-        status = plugins.run_pytest(files, plugins.JudgingReporter(write, payload, tester))
+        status = run_pytest(files, JudgingReporter(write, payload, tester))
     except OtherSideGone:  # while the tests were imported
         status = None
     why_gone = None if tester is None else tester.gone
