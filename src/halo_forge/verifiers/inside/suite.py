@@ -51,6 +51,7 @@ class Suite:
     """
 
     extra_modules = frozenset({SOLUTION_MODULE})  # modules that a suite can import besides the standard ones
+    directories: tuple[str, ...] | None = None  # where installed packages are; ``None`` for the import path
 
     def __init__(self, payload: dict[str, Any], module: str, compiled: bytes = b"") -> None:
         """Compile the tests and the problem's other code, or load `compiled`. Unusable tests raise any exception."""
@@ -160,7 +161,7 @@ class Suite:
     def _is_available(self, module: str) -> bool:
         from importlib.machinery import PathFinder  # not at the top, or forks would expose it to solutions
 
-        return PathFinder.find_spec(module) is not None
+        return PathFinder.find_spec(module, self.directories) is not None
 
 
 def _compile(tree: ast.Module, file: str) -> CodeType:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import ast
 import re
 import warnings
-from importlib.machinery import PathFinder
 
 from halo_forge._util.lru import LruCache
 from halo_forge.types import Framework, JSONObject
@@ -66,11 +65,8 @@ class _InspectedSuite(AssertionSuite):
 
     def __init__(self, payload: JSONObject, directories: tuple[str, ...]) -> None:
         self.is_repeatable = True
-        self._directories = directories
+        self.directories = directories
         super().__init__(payload, TESTS_MODULE)
-
-    def _is_available(self, module: str) -> bool:
-        return PathFinder.find_spec(module, self._directories) is not None
 
     def inspect_nodes(self, nodes: list[ast.AST]) -> None:
         self.is_repeatable &= is_repeatable(nodes)
