@@ -10,18 +10,13 @@ import contextlib
 import inspect
 import os
 import unittest
+from collections.abc import Generator
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
-from .record import FILE, JUDGE_ERROR
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Generator
-    from types import ModuleType
-
-    from .record import Record
+from .record import FILE, JUDGE_ERROR, Record
 
 # These plugins are disabled, because they write files, search for files, or take time at the end.
 _DISABLED_PLUGINS = (

@@ -14,19 +14,15 @@ import sys
 import threading
 import time
 import traceback
+from collections.abc import Callable, Generator
+from types import CodeType, FrameType
+from typing import Any
 
 import pytest
 
 from .exceptions import MAX_DETAIL_CHARS
 from .record import exception_text
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
-    from types import CodeType, FrameType
-    from typing import Any
-
-    from .tester import Tester
+from .tester import Tester
 
 _ARGUMENTS = ("--rootdir=.", "--continue-on-collection-errors", "-pno:randomly", "-q", "--no-summary", "--color=no")
 # These override the project's own pytest options, where such an option exists.
