@@ -29,6 +29,12 @@ _REQUESTED_LANGUAGE = re.compile(  # "a Python 3 program", "in Rust". C and Go m
     rf"|(?:\b{_PROGRAM} (?:in|to)|^In|^Using) (C|Go)(?![\w#+])",
     re.MULTILINE,
 )
+_JAVASCRIPT_TESTS = re.compile(  # an import of node's test modules, node's assertions, or a test of jest or mocha
+    r"""(?:from |require\()['"](?:node:test|(?:node:)?assert(?:/strict)?|@jest/globals)['"]"""
+    r"|\bassert\.(?:deepStrict|strict|deep)Equal\("
+    r"""|^[ \t]*(?:describe|it|test)\(['"`].*(?:=>|\bfunction\b)""",
+    re.MULTILINE,
+)
 _FENCED_BLOCK = re.compile(r"^```[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
@@ -44,6 +50,13 @@ def parse_python(source: str) -> ast.Module | None:
 def is_python(tests: str) -> bool:
     """Whether tests are Python. Most show it in a line, which saves parsing them."""
     return re.search(r"(?m)^(?:def |assert [^;\n]*$)", tests) is not None or parse_python(tests) is not None
+
+
+def default_language(tests: str | None) -> Language:
+    """The language of a problem whose prompt names none, and that has no tests that are valid Python."""
+    if tests is None:
+        return Language.CPP
+    return Language.JAVASCRIPT if _JAVASCRIPT_TESTS.search(tests) else Language.PYTHON
 
 
 def language_of_code(prompt: str, row: JSONObject) -> Language | None:

@@ -27,7 +27,13 @@ from halo_forge._util.truncate import truncate
 from halo_forge.errors import closest, quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.checker_keys import CheckerKey, read_checker
-from halo_forge.problems.code_prompts import ends_in_empty_function, is_python, language_of_code, requested_language
+from halo_forge.problems.code_prompts import (
+    default_language,
+    ends_in_empty_function,
+    is_python,
+    language_of_code,
+    requested_language,
+)
 from halo_forge.problems.fields import (
     Characters,
     ClosedRecord,
@@ -140,8 +146,7 @@ def to_problem(record: Record, source: Source) -> Problem:
     starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
     known_language = _language(fields, record, source)
-    default = Language.CPP if fields.tests is None else Language.PYTHON
-    language = known_language or requested_language(fields.prompt) or default
+    language = known_language or requested_language(fields.prompt) or default_language(fields.tests)
     cases = [Case(case.stdin, case.expected_output or "") for case in fields.cases or ()]
     if fields.expected_output is not None or fields.stdin is not None:
         cases = [Case(fields.stdin or "", fields.expected_output or "")]

@@ -69,6 +69,24 @@ def test_code_without_tests_has_its_own_language(row: dict[str, Any], language: 
     assert read(tmp_path, **row).language is language
 
 
+@pytest.mark.parametrize(
+    ("prompt", "tests", "language"),
+    [
+        ("Write f.", "const { test } = require('node:test');", Language.JAVASCRIPT),
+        ("Write f.", 'import test from "node:test";', Language.JAVASCRIPT),
+        ("Write f.", "test('f', () => {\n  expect(f(1)).toBe(1);\n});", Language.JAVASCRIPT),
+        ("Write f.", "assert.strictEqual(f(1), 1);", Language.JAVASCRIPT),
+        ("Write f in TypeScript.", "assert.strictEqual(f(1), 1);", Language.TYPESCRIPT),
+        ("Write f.", "assert f('assert.strictEqual(1, 1)')", Language.PYTHON),
+        ("Write f.", "for x in", Language.PYTHON),
+    ],
+)
+def test_tests_can_show_that_the_language_is_javascript(
+    prompt: str, tests: str, language: Language, tmp_path: Path
+) -> None:
+    assert read(tmp_path, prompt=prompt, tests=tests).language is language
+
+
 def test_a_row_of_crosscodeeval_says_what_is_not_judged(tmp_path: Path) -> None:
     row = {"prompt": CUT_OFF, "groundtruth": "a,", "right_context": "\n b)", "metadata": {"file": "a.py"}}
     found = load_problems(write(tmp_path / "set.jsonl", row))
