@@ -21,7 +21,7 @@ class Outcome(StrEnum):
     COMPILE_ERROR = "compile_error"
     NO_CODE = "no_code"
     BAD_EDIT = "bad_edit"  # a change to a project's files can't be applied
-    JUDGE_ERROR = "judge_error"  # the fault of halo-forge or the machine, never the model's: excluded from every rate
+    JUDGE_ERROR = "judge_error"  # the fault of the tests, halo-forge or the machine, never the model's: in no rate
 
 
 class Feedback(StrEnum):
