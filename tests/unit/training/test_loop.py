@@ -381,3 +381,16 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     monkeypatch.setattr(Cycles, "_train", lambda *given: given[-1].planned_steps(1))
     with pytest.raises(TrainingError, match=r"the sham was not trained .* leave out --control"):
         ours.run_sham(2)
+
+
+def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
+    ours = cycles(replace(PLAN, settings=RunSettings(tries=2)), tmp_path)
+    first = ours.paths.cycle(1)
+    tries = {"samples.samples.jsonl": WRONG, "samples.tries/errors-2.samples.jsonl": Outcome.ACCEPTED}
+    for name, outcome in tries.items():
+        one = candidate("a", 0, outcome)
+        (first.root / name).parent.mkdir(exist_ok=True)
+        (first.root / name).write_bytes(encode_judged(JudgedSample(one.sample, one.verdict, Times())))
+    first.samples.write_text(json.dumps({"run": {"samples": 1}}))
+    assert [one.verdict.passed for one in ours.candidates(1)] == [False, True]
+    assert [one.verdict.passed for one in ours._unbiased_candidates()] == [False]

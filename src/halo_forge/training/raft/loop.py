@@ -190,9 +190,9 @@ class Cycles:
             raise TrainingError(f"the sham was not trained ({error}); {advice}") from error
 
     def _unbiased_candidates(self) -> list[TrainingCandidate]:
-        """The first round of cycle 1. Its later rounds depend on verdicts, of which the sham must know nothing."""
+        """The first round of cycle 1. Later rounds and tries depend on verdicts, which the sham must not know."""
         each = json.loads(self.paths.cycle(1).samples.read_bytes())["run"]["samples"]
-        return [candidate for candidate in self.candidates(1) if candidate.sample.index < each]
+        return [c for c in self.candidates(1) if c.sample.index < each and not c.history]
 
     def parent(self, number: int) -> Path:
         """The model that generates the samples of a cycle, unless a teacher does."""
