@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
-from halo_forge.problems import mbxp
+from halo_forge.problems import load_problems, mbxp
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.training.split import Split, overlap
 from halo_forge.types import Problem
@@ -24,6 +24,15 @@ _FEW = 0.2  # the largest share of a part that may be left out
 def refuse_test_set(option: str, name: str) -> None:
     if name in TRAINING_SETS:
         raise UserError(f"{option} {name}: these problems only test; train on {TRAINING_SETS[name]}")
+
+
+def without_own_tests(name: str, problems: Sequence[Problem], listener: Listener) -> tuple[Problem, ...]:
+    """The `problems` of a set such as ``mbcpp:train``, without those that repeat a problem of its test split."""
+    test_set = next((test for test, train in TRAINING_SETS.items() if train == name), None)
+    pairs = [] if test_set is None else overlap(problems, load_problems(test_set).problems)
+    if pairs:
+        listener(Note(f"note: {pluralise(len(pairs), 'problem is', 'problems are')} left out: {test_set} has them too"))
+    return _without(problems, {train_id for train_id, _ in pairs})
 
 
 def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) -> Split:

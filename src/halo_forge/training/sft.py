@@ -9,6 +9,7 @@ import json
 import os
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from itertools import groupby, islice
 from pathlib import Path
@@ -35,6 +36,7 @@ from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, remark_lines
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
 from halo_forge.training.gguf_export import Exporter, gguf_file
+from halo_forge.training.held_out import without_own_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, read_figures
 from halo_forge.training.outputs import model_folders, training_outputs
 from halo_forge.training.phases import Trainer, check_installed, measure_training
@@ -126,6 +128,7 @@ def _train(
         data = read_data(str(spec.data), tokenizer, context_length(base), cancel, columns)
     else:  # the prompts are those of a run
         tokenizer = load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=PROMPT_REVISION))
+        problems = replace(problems, problems=without_own_tests(str(spec.data), problems.problems, listener))
         data = _references(problems, tokenizer, context_length(base), listener, cancel)
     examples = data.examples
     for line in (*data.notes, *_shown_example(tokenizer, examples[0])):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import textwrap
+import threading
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,7 +16,11 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.runs.learned import learned_at, record_learned, with_learned_caveat
 from halo_forge.solvers.prompts import chat_messages
-from halo_forge.training.held_out import not_learned, without_duplicates
+from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.held_out import TRAINING_SETS, not_learned, without_duplicates, without_own_tests
+from halo_forge.training.raft import execute
+from halo_forge.training.spec import RaftSpec
 from halo_forge.training.split import Split, split
 from halo_forge.types.events import Event, ignore
 from support.rafting import problem
@@ -81,6 +86,21 @@ def test_a_few_duplicates_are_left_out_and_many_are_refused() -> None:
     assert ["left out" in event.text for event in events] == [True, True]
     with pytest.raises(ProblemFileError, match="includes 8 of its 16 test problems"):
         not_learned(problems, list(map(Fingerprint.of, problems[:8])), "--prompts demo", ignore)
+
+
+def test_a_training_set_loses_the_problems_of_its_test_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    train, events = load_problems("demo-train", 5).problems, list[Event]()
+    assert without_own_tests("demo-train", train, ignore) == train
+    (tmp_path / "test.jsonl").write_text(json.dumps({"prompt": train[0].prompt}))
+    monkeypatch.delitem(TRAINING_SETS, "demo")
+    monkeypatch.setitem(TRAINING_SETS, str(tmp_path / "test.jsonl"), "demo-train")
+
+    assert without_own_tests("demo-train", train, events.append) == train[1:]
+    assert events[0].text.startswith("note: 1 problem is left out")
+    raft = RaftSpec(model="m", prompts="demo-train", limit=5, dev_share=0)
+    assert execute._hold_out(raft, execute._choose_problems(raft, ignore), [], ignore).parts.train == train[1:]
+    export = ExportSpec(sources=["demo-train"], format="grpo", limit=5, output=tmp_path / "rows.jsonl")
+    assert export_data(export, ignore, threading.Event()).rows == 4
 
 
 def test_the_record_moves_with_a_model_and_holds_for_adapters_on_it(tmp_path: Path) -> None:

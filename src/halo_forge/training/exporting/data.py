@@ -8,6 +8,7 @@ from __future__ import annotations
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
@@ -22,6 +23,7 @@ from halo_forge.training.exporting.sources import count_test_problems, load_sour
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.training.forgeable import warn_of_passes_in_process, without_forgeable
+from halo_forge.training.held_out import without_own_tests
 from halo_forge.types import Problem, TestStyle
 from halo_forge.types.events import Listener, Note
 
@@ -98,6 +100,8 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     reject_infilling_problems(problem_set.problems, "data export")
     _guard_test_problems(problem_set, result=None, spec=spec, listener=listener)
+    if not spec.allow_test_problems:
+        problem_set = replace(problem_set, problems=without_own_tests(name, problem_set.problems, listener))
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
     if refused_count := len(problem_set.problems) - len(problems):

@@ -12,7 +12,7 @@ import re
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.files import stem
@@ -31,7 +31,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
-from halo_forge.training.held_out import TRAINING_SETS
+from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
 from halo_forge.training.plan import RunPaths
 from halo_forge.types.events import Listener, Note
 
@@ -67,7 +67,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         _check_exportable(result)
         ids = [name for name in result.problems or () if only is None or name in only]
         if ids:
-            sources.append(ResultSource(result, _problems_of(result, ids, spec)))
+            sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
         what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
         raise UserError(f"the results have {what}, so there is nothing to export")
@@ -84,7 +84,7 @@ def _check_exportable(result: Result) -> None:
         raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
 
 
-def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet:
+def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Listener) -> ProblemSet:
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
     name = str(result.setting("problems", "name"))
     failure: UserError | None = None
@@ -96,7 +96,9 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet
         else:
             declare(reads=[prompts, result.path], writes=[data_output(Path(spec.output))])
             reject_infilling_problems(problem_set.problems, "data export")
-            return problem_set
+            if spec.allow_test_problems:
+                return problem_set
+            return replace(problem_set, problems=without_own_tests(prompts, problem_set.problems, listener))
     raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
 
 

@@ -38,7 +38,13 @@ from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.forgeable import without_forgeable
 from halo_forge.training.gguf_export import Exporter, gguf_file
-from halo_forge.training.held_out import TRAINING_SETS, not_learned, refuse_test_set, without_duplicates
+from halo_forge.training.held_out import (
+    TRAINING_SETS,
+    not_learned,
+    refuse_test_set,
+    without_duplicates,
+    without_own_tests,
+)
 from halo_forge.training.outputs import model_folders, raft_outputs
 from halo_forge.training.phases import (
     FOR_OTHER_LANGUAGE,
@@ -208,6 +214,8 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     """The problems without those that would be both learned and tested. An earlier release's run keeps its split."""
     parts = problems.parts
     if problems.revision == RULES_REVISION:
+        if isinstance(spec, RaftSpec):
+            parts = replace(parts, train=without_own_tests(str(spec.prompts), parts.train, listener))
         parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
         parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
 
