@@ -10,11 +10,13 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.problems import load_problems
+from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
 from halo_forge.training.exporting import sources
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
-from support.comparing import result, write_result
+from halo_forge.types.events import ignore
+from support.comparing import changed, result, write_result
 
 OTHER = plan.TestSet("other.jsonl", "other-0a1b", ("x",), ("x",))
 PLAN = Plan("m", Path("base"), "p", None, None, ("a",), ("b",), (), (), (), 1, Sampling(4, 0.8), Sampling(2, 0.7))
@@ -59,3 +61,20 @@ def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, fol
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:
     measured = result(str(tmp_path / "run"), [(1, 1)])
     assert next(sources._candidate_sets(measured, "mbcpp-one-example-train"), None) == "mbcpp:one-example-train"
+
+
+def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:
+    def first_candidate(prompts: str, **problems: str) -> str:
+        measured = result(str(tmp_path / "run"), [(1, 1)], {"prompts": prompts, "problems": problems})
+        return next(sources._candidate_sets(measured, "composed"))
+
+    assert first_candidate(str(tmp_path)) == str(tmp_path)
+    assert first_candidate("apps:test", revision="0a1b") == "apps:test"
+    assert first_candidate("moved/away") == "composed"
+
+
+def test_an_export_recognises_the_problems_of_a_verifier_that_only_compiles() -> None:
+    (judged,) = adapt_to_verifier(load_problems("demo-train", 1), "mingw", ignore).problems
+    counts = {judged.id: {"n": 1, "c": 1, "hash": judged.hash}}
+    measured = changed(result("run", [(1, 1)], {"verifier": "mingw"}), problems=counts)
+    assert sources._load_matching(measured, "demo-train", [judged.id]).problems == (judged,)

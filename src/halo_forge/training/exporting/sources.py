@@ -25,7 +25,7 @@ from halo_forge.problems.registry import names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
-from halo_forge.runs.judging import in_language_of
+from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
@@ -33,7 +33,7 @@ from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
 from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
 from halo_forge.training.plan import RunPaths
-from halo_forge.types.events import Listener, Note
+from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
 _MAX_SEARCHED_ENTRIES = 50_000
@@ -104,8 +104,9 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Lis
 
 def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
     path = quote_path(result.path)
+    verifier = str(result.setting("verifier"))
     try:
-        problem_set = in_language_of(str(result.setting("verifier")), load_problems(prompts, only=ids))
+        problem_set = adapt_to_verifier(in_language_of(verifier, load_problems(prompts, only=ids)), verifier, ignore)
     except ProblemFileError as error:
         raise ProblemFileError(f"the problems of {path}: {error}") from error
     counts = result.problems or {}
@@ -117,6 +118,10 @@ def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
 
 def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name. The file or the result may have moved since."""
+    recorded = os.path.expanduser(str(result.setting("prompts") or ""))  # earlier versions stored only the name
+    is_fetched = result.setting("problems", "revision") is not None  # a missing file must not be sought on the hub
+    if recorded and (is_fetched or os.path.exists(recorded)):
+        yield recorded
     if (match := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
         yield f"{match[1]}:{match[2]}"
     known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names(), *TRAINING_SETS, *TRAINING_SETS.values())
