@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -52,12 +53,12 @@ class Row:
 
     def __init__(self, data: JSONObject, columns: Columns | None = None) -> None:
         self._columns = columns
-        data = _with_only_instance(data)
-        self._cells = {name.lower(): value for name, value in data.items() if value is not None}
-        self.unread = {name.lower(): name for name, value in data.items() if value not in (None, "", [])}
+        data = {name: value for name, value in _with_only_instance(data).items() if not _is_missing(value)}
+        self._cells = {name.lower(): value for name, value in data.items()}
+        self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
 
     def is_bad(self) -> bool:
-        return any(_is_false(self._take(name)) for name in _MARKS if _is_flag(self._cells.get(name)))
+        return any(not _as_flag(self._take(name)) for name in _MARKS if _as_flag(self._cells.get(name)) is not None)
 
     def converted(self, *, as_chat: bool) -> JSONObject:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""
@@ -79,9 +80,9 @@ class Row:
             earlier = [{**turn, "weight": 0} if isinstance(turn, dict) else turn for turn in _turns("user", question)]
             return self._conversation(earlier + _turns("assistant", answer))
         if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
-            history = self._take("history")  # Alpaca's pairs of a question and its answer
+            history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
-            for pair in [*(history if isinstance(history, list) else ()), [question, answer]]:
+            for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
                 if not isinstance(pair, list) or len(pair) != 2:
                     raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
                 turns += _turns("user", pair[0]) + _turns("assistant", pair[1])
@@ -136,18 +137,16 @@ class Row:
             names = ["prompt"]
         elif not names and answer is not None and not self._is_in_text(answer):
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
-        parts = [self._take(name) for name in names + self._present(_DETAILS)]
-        if not all(isinstance(part, str) for part in parts):
-            return parts[0] if len(parts) == 1 else parts
-        return "\n\n".join(dict.fromkeys(parts)) or self._take("prompt")
+        names += self._present(_DETAILS)
+        if len(names) == 1:
+            return self._take(names[0])
+        if other := next((name for name in names if not isinstance(self._cells[name], str)), None):
+            raise UnreadableRow(f"'{other}' is no text; give --prompt-columns and --answer-columns")
+        return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._take("prompt")
 
     def _conversation(self, turns: Any) -> JSONObject:
         if not isinstance(turns, list):
             return {"messages": turns}
-        if any("from" in turn for turn in as_objects(turns)):
-            from trl.data_utils import maybe_convert_to_chatml
-
-            turns = maybe_convert_to_chatml({"messages": turns})["messages"]
         messages = [_message(turn) if isinstance(turn, dict) else turn for turn in turns]
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
@@ -178,12 +177,14 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
     return data
 
 
-def _is_flag(value: object) -> bool:
-    return isinstance(value, int | float) or str(value).lower() in ("true", "false", "1", "0")  # CSV has only texts
+def _is_missing(value: object) -> bool:
+    return value is None or (isinstance(value, float) and math.isnan(value))  # NaN is pandas' empty cell
 
 
-def _is_false(value: object) -> bool:
-    return value == 0 or str(value).lower() in ("false", "0")
+def _as_flag(value: object) -> bool | None:
+    """The truth of a boolean or a number, which may be a text, as in CSV; ``None`` for any other value."""
+    parsed = parse_if_json(value.lower()) if isinstance(value, str) else value
+    return bool(parsed) if isinstance(parsed, int | float) else None
 
 
 def _turns(role: str, value: Any) -> list[Any]:
@@ -192,6 +193,8 @@ def _turns(role: str, value: Any) -> list[Any]:
 
 def _message(turn: JSONObject) -> JSONObject:
     """A message with the usual role, a plain text, and a weight if it is not to be learned."""
+    if "from" in turn:  # ShareGPT
+        turn = turn | {"role": turn["from"], "content": turn.get("value", turn.get("content"))}
     message = {key: value for key, value in turn.items() if value is not None or key == "content"}
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
@@ -200,6 +203,6 @@ def _message(turn: JSONObject) -> JSONObject:
         if not all(isinstance(part, dict) and isinstance(part.get("text"), str) for part in content):
             raise UnreadableRow("a message has a part that is no text, such as an image; leave the row out")
         message["content"] = "".join(part["text"] for part in content)
-    if any(_is_false(message.get(mark)) for mark in _MESSAGE_MARKS):
+    if any(_as_flag(message.get(mark)) is False for mark in _MESSAGE_MARKS):
         message["weight"] = 0
     return message

@@ -209,6 +209,21 @@ def test_answers_with_a_column_of_tests_are_no_broken_problem_set(file: Callable
         as_problem_set(file({"input": "q", "solution": "a", "test_cases": "assert a"}))
 
 
+def test_marks_and_history_are_read_from_the_texts_of_a_csv_file(tmp_path: Path) -> None:
+    table = tmp_path / "a.csv"
+    table.write_text('instruction,output,reward,history\nq,bad,0.0,\nq,a,0.5,"[[""x"", ""y""]]"\n')
+    assert shown(read(str(table))) == [("[u:x]", "y|"), ("[u:x][a:y][u:q]", "a|")]
+    table.write_text("instruction,output,history\nq,a,earlier talk\n")
+    with pytest.raises(SampleFileError, match="'history' must be a list of pairs"):
+        read(str(table))
+
+
+def test_nan_is_an_empty_cell_and_another_value_is_named(file: Callable[..., str]) -> None:
+    assert shown(read(file({"instruction": "q", "input": float("nan"), "output": "a"}))) == [("[u:q]", "a|")]
+    with pytest.raises(SampleFileError, match="'input' is no text"):
+        read(file({"instruction": "q", "input": [1, 2], "output": "a"}))
+
+
 def test_what_is_not_learned_is_named(file: Callable[..., str]) -> None:
     bad = [{**PAIR, "completion": "bad", mark: value} for mark, value in (("label", False), ("reward", 0.0))]
     rows = [{**PAIR, "label": True, "Source": "x", "system": "s"}] * 19
