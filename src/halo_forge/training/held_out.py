@@ -5,11 +5,14 @@ A few duplicates are left out with a note. Many are a mistake in the command, an
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
-from halo_forge.problems import load_problems, mbxp
+from halo_forge.problems import load_problems, mbxp, problem_set_names
+from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.training.split import Split, overlap
 from halo_forge.types import Problem
@@ -19,6 +22,12 @@ TRAINING_SETS = {"demo": "demo-train", **mbxp.TRAINING_SETS}
 """Maps each set that is only for testing to the set that is trained on instead."""
 
 _FEW = 0.2  # the largest share of a part that may be left out
+
+
+def is_known_set(name: str) -> bool:
+    """Whether `name` is that of a problem set, such as ``apps:train``, and of no file."""
+    known = (*problem_set_names(), mbxp.NAME, *BENCHMARKS, *DATA_SETS)
+    return (name in known or re.split("[@:]", name)[0] in known) and not os.path.exists(name)
 
 
 def refuse_test_set(option: str, name: str) -> None:

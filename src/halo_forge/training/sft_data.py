@@ -25,8 +25,7 @@ from halo_forge.errors import Cancelled, ProblemFileError, SampleFileError, User
 from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.directories import is_hub_id
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.problems import ProblemSet, load_problems, mbxp, problem_set_names
-from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fields import STRICT, Characters, Text, checked
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.rows import has_tests
@@ -39,7 +38,7 @@ from halo_forge.training.conversations import (
     plain_example,
 )
 from halo_forge.training.examples import Example, with_end
-from halo_forge.training.held_out import refuse_test_set
+from halo_forge.training.held_out import is_known_set, refuse_test_set
 from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, parse_if_json
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -176,7 +175,7 @@ def read_data(
 
 def as_problem_set(name: str) -> ProblemSet | None:
     """The problem set that ``--data`` names; ``None`` if it names answers, or a data set of the hub."""
-    if name.partition(":")[0] in (*problem_set_names(), mbxp.NAME, *BENCHMARKS) and not os.path.exists(name):
+    if is_known_set(name):
         refuse_test_set("--data", name)
         return load_problems(name)
     if not os.path.isfile(name):  # a pipe can be read only once

@@ -103,7 +103,7 @@ def _parse_feedback(kind: object) -> object:
 _Count = Annotated[int, _must(lambda count: count >= 1, "give 1 or more")]
 _Share = Annotated[float, _must(lambda share: 0 <= share < 1, "give 0 or more, below 1")]
 _Temperature = Annotated[float, _must(lambda value: 0 <= value <= 10, "give 0 to 10")]
-_LearningRate = Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, such as 5e-4")]
+_LearningRate = Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, up to 1")]
 _References = Annotated[References | Literal["none", "unsolved", "all"], _one_of(References, "references")]
 _Epochs = Annotated[float, _must(lambda epochs: 0 < epochs <= 100, "give a number above 0, up to 100")]
 

@@ -18,7 +18,7 @@ from halo_forge.runs.learned import learned_at, record_learned, with_learned_cav
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
-from halo_forge.training.held_out import TRAINING_SETS, not_learned, without_duplicates, without_own_tests
+from halo_forge.training.held_out import TRAINING_SETS, is_known_set, not_learned, without_duplicates, without_own_tests
 from halo_forge.training.raft import execute
 from halo_forge.training.spec import RaftSpec
 from halo_forge.training.split import Split, split
@@ -101,6 +101,11 @@ def test_a_training_set_loses_the_problems_of_its_test_split(tmp_path: Path, mon
     assert execute._hold_out(raft, execute._choose_problems(raft, ignore), [], ignore).parts.train == train[1:]
     export = ExportSpec(sources=["demo-train"], format="grpo", limit=5, output=tmp_path / "rows.jsonl")
     assert export_data(export, ignore, threading.Event()).rows == 4
+
+
+def test_a_data_set_of_problems_is_known_by_its_name() -> None:
+    assert all(map(is_known_set, ("kodcode", "apps@0a1b:train", "mbpp:train", "multipl-e:rs", "composed:9")))
+    assert not any(map(is_known_set, ("answers.jsonl", "owner/answers")))
 
 
 def test_the_record_moves_with_a_model_and_holds_for_adapters_on_it(tmp_path: Path) -> None:

@@ -31,7 +31,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
-from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
+from halo_forge.training.held_out import TRAINING_SETS, is_known_set, without_own_tests
 from halo_forge.training.plan import RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
@@ -56,7 +56,7 @@ class ResultSource:
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
     for source in map(str, spec.sources):
-        if not os.path.exists(source) and source.partition(":")[0] in (*names(), *BENCHMARKS, *DATA_SETS):
+        if is_known_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded = load_results([str(source) for source in spec.sources])
     for note in loaded.notes:
