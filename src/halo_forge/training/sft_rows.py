@@ -193,7 +193,7 @@ def _turns(role: str, value: Any) -> list[Any]:
 
 def _message(turn: JSONObject) -> JSONObject:
     """A message with the usual role, a plain text, and a weight if it is not to be learned."""
-    if "from" in turn:  # ShareGPT
+    if turn.get("from"):  # ShareGPT
         turn = turn | {"role": turn["from"], "content": turn.get("value", turn.get("content"))}
     message = {key: value for key, value in turn.items() if value is not None or key == "content"}
     role, content = str(message.get("role")).lower(), message.get("content")

@@ -177,7 +177,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant\n", "completion": "a"}, [("[u:q]", "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
-        pytest.param(
+        (
             {
                 "conversations": [
                     {"from": "human", "value": "q", "weight": None},
@@ -185,7 +185,6 @@ def chatml(*turns: dict[str, str]) -> str:
                 ]
             },
             [("[u:q]", "a|")],
-            marks=pytest.mark.engines("trl"),
         ),
     ],
 )
