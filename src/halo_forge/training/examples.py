@@ -23,8 +23,8 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.token_healing import removed_whitespace
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import files
-from halo_forge.store.lines import decode_line, encode_line, read_lines
-from halo_forge.types import FinishReason, JSONObject, Problem, Sample, SampleForm, thinking
+from halo_forge.store.lines import decode_as, encode_line, read_lines
+from halo_forge.types import FinishReason, Problem, Sample, SampleForm, thinking
 
 IGNORED = -100  # the label that cross entropy ignores
 
@@ -141,16 +141,7 @@ def _encode_example(example: Example) -> bytes:
 
 def read_examples(path: Path) -> list[Example]:
     """Read a file of `write_examples`. A line that is not an example is a `ValueError`."""
-    try:
-        return [_decode_example(decode_line(raw)) for raw in read_lines(path)]
-    except (KeyError, TypeError) as error:
-        raise ValueError(f"not an example: {error}") from error
-
-
-def _decode_example(line: JSONObject) -> Example:
-    prompt, answer = (tuple(map(int, line[key])) for key in ("prompt", "answer"))
-    masked = tuple((start, end) for start, end in line.get("masked", ()))
-    return replace(Example(**line), prompt=prompt, answer=answer, masked=masked)
+    return [decode_as(Example, raw) for raw in read_lines(path)]
 
 
 def context_length(base: Path) -> int:
