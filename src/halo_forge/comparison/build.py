@@ -18,10 +18,10 @@ from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import by_group, clustered_mean, difference, holm, widen_interval
+from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
-from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
+from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import ProblemCount, Result
@@ -253,11 +253,6 @@ def _counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     return [(problem.n, problem.c) for problem in _problems(result, ids)]
 
 
-def _gaps(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
-    both = zip(_counts(a, ids), _counts(b, ids), strict=True)
-    return [pass_at_k(*in_a, k) - pass_at_k(*in_b, k) for in_a, in_b in both]
-
-
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
     """Each problem's group, if either result names one. Any other problem is a group of its own."""
     group_names = (in_a.group or in_b.group for in_a, in_b in zip(_problems(a, ids), _problems(b, ids), strict=True))
@@ -265,7 +260,8 @@ def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
 
 
 def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
-    return [fmean(gaps) for gaps in by_group(_gaps(a, b, ids, k), _groups(a, b, ids))]
+    gaps = score_gaps(_counts(a, ids), _counts(b, ids), k)
+    return [fmean(members) for members in by_group(gaps, _groups(a, b, ids))]
 
 
 def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_significant: int) -> Pair:
@@ -309,10 +305,7 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
     counts_a, counts_b = _counts(a, ids), _counts(b, ids)
     alpha_share = _interim_alpha_share(a, b)
     groups = _groups(a, b, ids)
-    if len(set(groups)) < len(ids):  # some problems share a group
-        test = clustered_mean(_gaps(a, b, ids, k), groups, ALPHA * alpha_share)
-    else:
-        test = difference(counts_a, counts_b, k, ALPHA * alpha_share)
+    test = difference(counts_a, counts_b, k, ALPHA * alpha_share, groups)
     rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
     changes = [
         Change(name, a_passed, a_samples, b_passed, b_samples)

@@ -127,10 +127,7 @@ def examine(
     judged, passed = np.array([baseline, candidate], dtype=np.float64).transpose(2, 0, 1)  # each is [model, problem]
     rates = passed / judged
     gaps = rates[1] - rates[0]
-    if groups is None or len(set(groups)) == len(groups):
-        test = statistics.difference(candidate, baseline, 1, look.alpha)
-    else:
-        test = statistics.clustered_mean(gaps.tolist(), groups, look.alpha)
+    test = statistics.difference(candidate, baseline, 1, look.alpha, groups)
 
     low, high = (-1.0, 1.0) if test.low is None or test.high is None else (test.low, test.high)
     sign = 0 if test.p_value > look.alpha else (low > 0) - (high < 0)  # 1 if better, -1 if worse, else 0

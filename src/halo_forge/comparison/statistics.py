@@ -46,19 +46,27 @@ class Difference:
     method: Method
 
 
-def difference(a: Counts, b: Counts, k: int, alpha: float = ALPHA) -> Difference:
+def difference(
+    a: Counts, b: Counts, k: int, alpha: float = ALPHA, groups: Sequence[Hashable] | None = None
+) -> Difference:
     """The difference in mean pass@k between two results, with its ``1 - alpha`` confidence interval and p-value.
 
-    Raises `ValueError` if the numbers of problems differ or are 0, or if n < k for any problem.
+    Problems that share one of the `groups` count as one observation. Raises `ValueError` if the numbers of problems
+    differ or are 0, or if n < k for any problem.
     """
     if len(a) != len(b) or not a:
         raise ValueError(f"need the same problems, at least one, got {len(a)} and {len(b)}")
+    gaps = score_gaps(a, b, k)
+    if groups is not None and len(set(groups)) < len(groups):
+        return clustered_mean(gaps, groups, alpha)
+    low, high = interval(gaps, [0.0] * len(gaps), alpha)
+    return Difference(_mean(gaps), low, high, *sign_flip(a, b, k))
+
+
+def score_gaps(a: Counts, b: Counts, k: int) -> list[float]:
+    """Each problem's difference d."""
     score_by_counts = {pair: pass_at_k(*pair, k) for pair in {*a, *b}}
-    values_a, values_b = ([score_by_counts[pair] for pair in counts] for counts in (a, b))
-    gaps = [x - y for x, y in zip(values_a, values_b, strict=True)]
-    p_value, method = sign_flip(a, b, k)
-    low, high = interval(values_a, values_b, alpha)
-    return Difference(_mean(gaps), low, high, p_value, method)
+    return [score_by_counts[x] - score_by_counts[y] for x, y in zip(a, b, strict=True)]
 
 
 def _mean(gaps: Sequence[float]) -> float:
@@ -116,7 +124,7 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     """
     gaps = _integer_gaps(a, b, k)
     if gaps is None:
-        return _resampled_sign_flip(a, b, k)
+        return _permutation_test(score_gaps(a, b, k))
     nonzero = [gap for gap in gaps if gap]
     if not nonzero:
         return 1.0, Method.EXACT
@@ -127,7 +135,7 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     # The sum of +-|d| is at least as far from 0 as the observed one if the terms of one sign add up to at most this.
     limit = (sum(map(abs, nonzero)) - abs(sum(nonzero))) // 2
     if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_ADDITIONS:
-        return _resampled_sign_flip(a, b, k)
+        return _permutation_test(score_gaps(a, b, k))
     return _lower_tail(sorted(map(abs, nonzero)), limit), Method.EXACT
 
 
@@ -163,13 +171,9 @@ def _exact_pass_at_k(n: int, c: int, k: int) -> Fraction:
     return Fraction(subsets - math.comb(n - c, k), subsets)
 
 
-def _resampled_sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
-    gaps = [pass_at_k(*x, k) - pass_at_k(*y, k) for x, y in zip(a, b, strict=True)]
-    return _permutation_test([gap for gap in gaps if gap])  # the sign of 0 does not matter
-
-
 def _permutation_test(gaps: Sequence[float]) -> tuple[float, Method]:
     """The permutation p-value of the differences `gaps`: how often random signs give a mean at least as far from 0."""
+    gaps = [gap for gap in gaps if abs(gap) > ROUNDING]  # the sign of 0 does not matter
     if len(gaps) < 2:  # both signs are equally far from 0
         return 1.0, Method.EXACT
     import numpy as np
@@ -211,8 +215,7 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: flo
         deviations = (math.fsum(gap - mean for gap in cluster) for cluster in clusters)
         error = math.sqrt(count / (count - 1) * math.fsum(u * u for u in deviations)) / len(gaps)
         low, high = _t_interval(mean, error, count, alpha)
-    totals = map(math.fsum, clusters)
-    p_value, method = _permutation_test([total for total in totals if abs(total) > ROUNDING])
+    p_value, method = _permutation_test(list(map(math.fsum, clusters)))
     if low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
         low, high = widen_interval(low, high, means, alpha)
     return Difference(mean, low, high, p_value, method)
