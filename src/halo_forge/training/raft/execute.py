@@ -66,14 +66,21 @@ from halo_forge.training.raft.agent import (
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import write_raft_page
-from halo_forge.training.raft.preview import check_student, dry_run_preview, duration_notes, preview, training_notes
+from halo_forge.training.raft.preview import (
+    Setup,
+    check_student,
+    dry_run_preview,
+    duration_notes,
+    preview,
+    training_notes,
+)
 from halo_forge.training.references import passing_references
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.resume import StoredDefaults, claim, close_session, stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
-from halo_forge.training.trial import check_enough_steps, disk_needs, remove_killed_trials, try_training
+from halo_forge.training.trial import check_enough_steps, remove_killed_trials, try_training
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener, Note, Planned, ignore, waiting, without_plans
 from halo_forge.types.plan import DryRun
@@ -126,7 +133,8 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         os.environ[WHOLE_COMPLETIONS] = "1"
     exporter = Exporter.of(spec, source, cancel)
 
-    summary = _run_cycles(spec, plan, source, exporter, paths, problems, listener, cancel)
+    setup = Setup(spec, plan, source, paths, problems.parts, problems.others, exporter)
+    summary = _run_cycles(setup, problems.sets[-1], listener, cancel)
 
     chosen_cycle = paths.cycle(summary["chosen_cycle"])
     if exporter is not None:
@@ -151,8 +159,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     spec, problems = _fit_to_run(spec, problems, learned, paths, listener)
     plan = _plan(spec, Path(), problems)  # the preview finds the base model's directory itself
     exporter = Exporter.of(spec, source, cancel)
-    keep = KeepMerged(spec.keep_merged)
-    return dry_run_preview(plan, source, paths, problems.parts, problems.others, keep, exporter, fresh=spec.fresh)
+    return dry_run_preview(Setup(spec, plan, source, paths, problems.parts, problems.others, exporter))
 
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
@@ -247,18 +254,10 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     return spec.model_copy(update=update)
 
 
-def _run_cycles(
-    spec: _Spec,
-    plan: Plan,
-    source: ModelSource,
-    exporter: Exporter | None,
-    paths: RunPaths,
-    problems: _Problems,
-    listener: Listener,
-    cancel: threading.Event,
-) -> JSONObject:
+def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, cancel: threading.Event) -> JSONObject:
     """Check that the model can be trained, claim the directory, and run the loop. Returns the summary."""
-    parts, sampling = problems.parts, student_sampling(plan)
+    spec, plan, source, paths = setup.spec, setup.plan, setup.source, setup.paths
+    sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
         tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
@@ -270,8 +269,8 @@ def _run_cycles(
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, unpacked_from=gguf_file(source))
-    planned = preview(plan, paths, parts, problems.others, fresh=spec.fresh)
-    notes = _preflight(spec, plan, planned, trainer, exporter, paths, parts, listener)
+    planned = preview(setup)
+    notes = _preflight(setup, planned, trainer, listener)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
     remove_killed_trials(paths.root)
@@ -293,15 +292,14 @@ def _run_cycles(
         rejudges_earlier=paths.corrected.exists(),
         base_results=base_results,
         allow_in_process=spec.allow_in_process,
+        as_gguf=partial(as_gguf, source, paths.gguf_folder) if sampling.offers_tools else None,
     )
-    if sampling.offers_tools:
-        runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
-    train_by_id = {problem.id: problem for problem in parts.train}
+    train_by_id = {problem.id: problem for problem in setup.parts.train}
 
     @cache
     def references() -> list[TrainingCandidate]:
-        training_set = problems.sets[-1].only(plan.train)
-        return [] if spec.is_agent else passing_references(training_set, tokenizer(), spec, listener, cancel)
+        problems = training_set.only(plan.train)
+        return [] if spec.is_agent else passing_references(problems, tokenizer(), spec, listener, cancel)
 
     cycles = Cycles(plan, paths, runner, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
     try:
@@ -312,30 +310,19 @@ def _run_cycles(
         close_session(paths)
 
 
-def _preflight(
-    spec: _Spec,
-    plan: Plan,
-    planned: DryRun,
-    trainer: Trainer,
-    exporter: Exporter | None,
-    paths: RunPaths,
-    parts: Split,
-    listener: Listener,
-) -> tuple[str, ...]:
+def _preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listener) -> tuple[str, ...]:
     """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
-    disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
-    has_trained = not spec.fresh and paths.cycle(1).figures.exists()
+    plan, paths, parts = setup.plan, setup.paths, setup.parts
+    has_trained = not setup.spec.fresh and paths.cycle(1).figures.exists()
     with waiting(listener, "checking the model"):
-        disk.check(paths.root)
-        if exporter is not None:
-            exporter.check(plan.base)
+        disk = setup.checked_disk()
         if not has_trained:
             check_enough_steps(plan)
             check_student(plan, parts)
         notes = training_notes(plan, parts, disk)
     if not has_trained:
         listener(Note("trying a step of training"))
-        trial = try_training(trainer, plan.base, plan.training, exporter, paths.root, disk)
+        trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
         notes += duration_notes(plan, planned, parts, trial)
     return notes
 

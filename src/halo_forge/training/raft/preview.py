@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import fmean
 from typing import Any
@@ -39,6 +39,7 @@ from halo_forge.training.plan import Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
 from halo_forge.training.resources import DiskNeeds, training_memory
 from halo_forge.training.resume import check_resumable
+from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.training.trial import Trial, check_enough_steps, disk_needs
 from halo_forge.types import Problem
@@ -50,17 +51,30 @@ _TEMPLATE_TOKENS = 30  # what a typical chat template adds to a prompt
 _USED_SHARES = (0.2, 0.8)  # of the token limit, and of the samples that selection may keep, in a short and a long run
 
 
-def preview(
-    plan: Plan,
-    paths: RunPaths,
-    parts: Split,
-    others: Mapping[str, ProblemSet],
-    *,
-    student: EnginePlan = _UNKNOWN_ENGINE,
-    teacher: EnginePlan = _UNKNOWN_ENGINE,
-    fresh: bool = False,
-) -> DryRun:
-    """The plan of all sampling phases. With `fresh`, samples that are already stored are ignored."""
+@dataclass(frozen=True, slots=True)
+class Setup:
+    """What a run is given. `others` has the sets of ``--also-test``, by their names as they were typed."""
+
+    spec: RaftSettings
+    plan: Plan
+    source: ModelSource
+    paths: RunPaths
+    parts: Split
+    others: Mapping[str, ProblemSet]
+    exporter: Exporter | None
+
+    def checked_disk(self) -> DiskNeeds:
+        """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
+        disk = disk_needs(self.plan, self.paths, KeepMerged(self.spec.keep_merged), fresh=self.spec.fresh)
+        disk.check(self.paths.root)
+        if self.exporter is not None:
+            self.exporter.check(self.plan.base)
+        return disk
+
+
+def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: EnginePlan = _UNKNOWN_ENGINE) -> DryRun:
+    """The plan of all sampling phases. With ``--fresh``, samples that are already stored are ignored."""
+    plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     agent = solver_of(plan).agent
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
@@ -92,7 +106,7 @@ def preview(
         if plan.control is not None:
             yield phase("sham", paths.sham_result, parts.test, student, **test_settings)
         for test in further_tests(plan, paths):
-            problems = parts.test if test.folder == paths.greedy else others[test.problems.prompts].problems
+            problems = parts.test if test.folder == paths.greedy else setup.others[test.problems.prompts].problems
             settings = shared | {"samples": test.sampling.samples, "tries": None}
             for name in test.models:
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
@@ -152,23 +166,13 @@ def _plan_student(
     return base, *_plan_engine(find_model(str(base), settings.engine), settings, problems)
 
 
-def dry_run_preview(
-    plan: Plan,
-    source: ModelSource,
-    paths: RunPaths,
-    parts: Split,
-    others: Mapping[str, ProblemSet],
-    keep: KeepMerged,
-    exporter: Exporter | None,
-    *,
-    fresh: bool,
-) -> DryRun:
+def dry_run_preview(setup: Setup) -> DryRun:
     """The `preview` with engines and downloads, after the checks that need no loaded model.
 
     `plan.base` is not used, because the weights may not be downloaded yet.
     """
-    problems = (*parts.train, *parts.dev, *parts.test)
-    base, student, downloads = _plan_student(source, plan, problems)
+    plan, source, paths, parts, fresh = setup.plan, setup.source, setup.paths, setup.parts, setup.spec.fresh
+    base, student, downloads = _plan_student(source, plan, (*parts.train, *parts.dev, *parts.test))
     teacher = _UNKNOWN_ENGINE
     if plan.teacher is not None and (fresh or not is_complete(paths.cycle(1).root)):
         settings = plan.teacher.settings
@@ -181,15 +185,11 @@ def dry_run_preview(
     check_enough_steps(plan)
     notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
     if base is not None:
-        plan = replace(plan, base=base)
-        if exporter is not None:
-            exporter.check(base)
-        disk = disk_needs(plan, paths, keep, fresh=fresh)
-        disk.check(paths.root)
-        notes = training_notes(plan, parts, disk)
+        setup = replace(setup, plan=replace(plan, base=base))
+        notes = training_notes(setup.plan, parts, setup.checked_disk())
     if not fresh:
-        check_resumable(paths, plan, knows_base=base is not None)
-    planned = preview(plan, paths, parts, others, student=student, teacher=teacher, fresh=fresh)
+        check_resumable(paths, setup.plan, knows_base=base is not None)
+    planned = preview(setup, student, teacher)
     first, *later = planned.runs
     return replace(planned, runs=(with_downloads(first, downloads), *later), notes=notes)
 
