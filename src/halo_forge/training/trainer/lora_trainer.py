@@ -113,10 +113,10 @@ class LoraTrainer:
         self._speeds: Speeds | None = None
         if int(os.environ.get("RANK", "0")) == 0:  # a stale checkpoint would look complete while TRL overwrites it
             self._checkpoints.remove_all_but(self._resumed)
-        self.steps: list[TrainingStep] = [] if self._resumed is None else list(self._resumed.steps)
         self.pass_steps = self.settings.pass_steps(len(self.examples))
         report_step = (lambda **_: None) if job.trial else report_progress
-        self._callback = _StepCallback(self.steps, report_step, self._checkpoints, self._resumed)
+        self._callback = _StepCallback(report_step, self._checkpoints, self._resumed)
+        self.steps = self._callback.steps
 
     def _end_replacements(self, base: Any) -> dict[int, int]:
         label_ids = {label for example in self.examples for label in example.labels}
@@ -343,21 +343,15 @@ class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # tran
     """Reports each step, completes each checkpoint, and stops a training that has gone wrong.
 
     Attributes:
-        tokens, seconds: the training tokens and the time so far, including those before the `resumed` checkpoint.
+        steps, tokens, seconds: those of the training so far, including those before the `resumed` checkpoint.
     """
 
-    def __init__(
-        self,
-        steps: list[TrainingStep],
-        report_progress: ReportProgress,
-        checkpoints: Checkpoints,
-        resumed: Checkpoint | None,
-    ) -> None:
+    def __init__(self, report_progress: ReportProgress, checkpoints: Checkpoints, resumed: Checkpoint | None) -> None:
+        self.steps: list[TrainingStep] = [] if resumed is None else list(resumed.steps)
         self.tokens: int | None = 0 if resumed is None else resumed.tokens
         self.seconds = 0.0 if resumed is None else resumed.seconds
         self._earlier_tokens = self.tokens
         self._started = time.monotonic() - self.seconds
-        self._steps = steps
         self._report_progress = report_progress
         self._checkpoints = checkpoints
 
@@ -366,7 +360,7 @@ class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # tran
             torch.distributed.barrier()  # each process writes the state of its own random generators
         if state.is_world_process_zero:
             directory = self._checkpoints.folder / f"checkpoint-{state.global_step}"
-            self._checkpoints.commit(Checkpoint(directory, tuple(self._steps), self.tokens, self.seconds))
+            self._checkpoints.commit(Checkpoint(directory, tuple(self.steps), self.tokens, self.seconds))
 
     def on_log(self, _args: Any, state: Any, _control: Any, logs: dict[str, Any], **_more: Any) -> None:
         if "grad_norm" not in logs:
@@ -376,9 +370,9 @@ class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # tran
         )
         loss, norm, rate = (float(logs[name]) for name in ("loss", "grad_norm", "learning_rate"))
         step = TrainingStep(int(state.global_step), loss, norm, rate, entropy, accuracy)
-        self._steps.append(step)
+        self.steps.append(step)
         tokens = logs.get("num_tokens")  # since this process started
         self.tokens = None if tokens is None or self._earlier_tokens is None else self._earlier_tokens + int(tokens)
         self.seconds = time.monotonic() - self._started
         self._report_progress(step=[step.number, state.max_steps, step.loss, step.grad_norm, step.learning_rate])
-        check_step([one.grad_norm for one in self._steps], step.loss)
+        check_step([one.grad_norm for one in self.steps], step.loss)
