@@ -16,16 +16,13 @@ from pathlib import Path
 from halo_forge.errors import TrainingError, UserError
 from halo_forge.models.directories import weight_bytes
 from halo_forge.store import files
-from halo_forge.training.done_marker import is_complete
-from halo_forge.training.enums import KeepMerged
 from halo_forge.training.examples import Example, with_end, write_examples
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.job import Speeds, TrainSettings, read_figures
-from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.outputs import examples_output
 from halo_forge.training.phases import Trainer
-from halo_forge.training.plan import CyclePaths, Plan, RunPaths
-from halo_forge.training.resources import DiskNeeds, model_bytes
+from halo_forge.training.plan import CyclePaths, Plan
+from halo_forge.training.resources import DiskNeeds
 
 _FOLDER_PREFIX = "tmp.trial-"
 # Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
@@ -100,13 +97,3 @@ def check_enough_steps(plan: Plan) -> None:
         plan.training.planned_steps(plan.most_examples, plan.processes)
     except TrainingError as error:
         raise UserError(f"even if every sample is right, {error}") from None
-
-
-def disk_needs(plan: Plan, paths: RunPaths, keep: KeepMerged, *, fresh: bool) -> DiskNeeds:
-    """What the run's unfinished trainings will write, as far as that is known before a trial."""
-    trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
-    if plan.control is not None:
-        trainings.append(paths.sham)
-    finished = [] if fresh else [training for training in trainings if is_complete(training.root)]
-    merged = sum(map(has_merged_weights, finished))
-    return DiskNeeds(len(trainings) - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)

@@ -42,7 +42,7 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr(
         execute, "find_model", lambda *_: SimpleNamespace(name="m", engine="", path=None, built_in=None, hub_gguf=None)
     )
-    monkeypatch.setattr(execute, "_preflight", lambda *_: ())
+    monkeypatch.setattr(execute, "preflight", lambda *_: ())
     monkeypatch.setattr(execute, "trainable", trainable)
     monkeypatch.setattr(execute, "run", run)
     monkeypatch.setattr(execute, "gguf_file", lambda *_: None)

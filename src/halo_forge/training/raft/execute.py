@@ -56,33 +56,20 @@ from halo_forge.training.phases import (
 )
 from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.progress import TrainingProgress
-from halo_forge.training.raft.agent import (
-    as_gguf,
-    check_engines,
-    check_tool_calling,
-    student_sampling,
-    with_default_agent,
-)
+from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import write_raft_page
-from halo_forge.training.raft.preview import (
-    Setup,
-    check_student,
-    dry_run_preview,
-    duration_notes,
-    preview,
-    training_notes,
-)
+from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
 from halo_forge.training.references import passing_references
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.resume import StoredDefaults, claim, close_session, stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
-from halo_forge.training.trial import check_enough_steps, remove_killed_trials, try_training
-from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Listener, Note, Planned, ignore, waiting, without_plans
+from halo_forge.training.trial import remove_killed_trials
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
@@ -259,18 +246,11 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     spec, plan, source, paths = setup.spec, setup.plan, setup.source, setup.paths
     sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
-    if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
-        tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
-    if plan.stop_after_code and tokenizer().style is not PromptStyle.CHAT:
-        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
-    if sampling.offers_tools:
-        check_tool_calling(plan.base, tokenizer())
-
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, unpacked_from=gguf_file(source))
     planned = preview(setup)
-    notes = _preflight(setup, planned, trainer, listener)
+    notes = preflight(setup, planned, trainer, listener)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
     remove_killed_trials(paths.root)
@@ -308,23 +288,6 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         raise PhaseFailed(f"{failed}; run the same command to resume") from failed
     finally:
         close_session(paths)
-
-
-def _preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listener) -> tuple[str, ...]:
-    """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
-    plan, paths, parts = setup.plan, setup.paths, setup.parts
-    has_trained = not setup.spec.fresh and paths.cycle(1).figures.exists()
-    with waiting(listener, "checking the model"):
-        disk = setup.checked_disk()
-        if not has_trained:
-            check_enough_steps(plan)
-            check_student(plan, parts)
-        notes = training_notes(plan, parts, disk)
-    if not has_trained:
-        listener(Note("trying a step of training"))
-        trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
-        notes += duration_notes(plan, planned, parts, trial)
-    return notes
 
 
 def _choose_problems(spec: _Spec, listener: Listener) -> _Problems:

@@ -1,4 +1,4 @@
-"""Builds the plan that RAFT prints first and for ``--dry-run``: its sampling phases, and the precision of its test.
+"""Checks a RAFT run before it starts, and builds its plan: the sampling phases, and the precision of the test.
 
 Limits: the duration is estimated from the trial, which a dry run does not make.
 """
@@ -14,7 +14,7 @@ from statistics import fmean
 from typing import Any
 
 from halo_forge._util.text import format_bytes
-from halo_forge.errors import ModelError, pluralise
+from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models import gguf
 from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, local_path, missing_download
@@ -34,15 +34,18 @@ from halo_forge.training.enums import KeepMerged
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.further_tests import further_tests
 from halo_forge.training.gguf_export import Exporter
+from halo_forge.training.merged import has_merged_weights
+from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
-from halo_forge.training.resources import DiskNeeds, training_memory
+from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
 from halo_forge.training.resume import check_resumable
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
-from halo_forge.training.trial import Trial, check_enough_steps, disk_needs
-from halo_forge.types import Problem
+from halo_forge.training.trial import Trial, check_enough_steps, try_training
+from halo_forge.types import Problem, PromptStyle
+from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
@@ -65,10 +68,17 @@ class Setup:
 
     def checked_disk(self) -> DiskNeeds:
         """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
-        disk = disk_needs(self.plan, self.paths, KeepMerged(self.spec.keep_merged), fresh=self.spec.fresh)
-        disk.check(self.paths.root)
+        plan, paths = self.plan, self.paths
+        trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+        if plan.control is not None:
+            trainings.append(paths.sham)
+        finished = [] if self.spec.fresh else [training for training in trainings if is_complete(training.root)]
+        keep, merged = KeepMerged(self.spec.keep_merged), sum(map(has_merged_weights, finished))
+
+        disk = DiskNeeds(len(trainings) - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)
+        disk.check(paths.root)
         if self.exporter is not None:
-            self.exporter.check(self.plan.base)
+            self.exporter.check(plan.base)
         return disk
 
 
@@ -186,7 +196,7 @@ def dry_run_preview(setup: Setup) -> DryRun:
     notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
     if base is not None:
         setup = replace(setup, plan=replace(plan, base=base))
-        notes = training_notes(setup.plan, parts, setup.checked_disk())
+        notes = _training_notes(setup.plan, parts, setup.checked_disk())
     if not fresh:
         check_resumable(paths, setup.plan, knows_base=base is not None)
     planned = preview(setup, student, teacher)
@@ -194,13 +204,34 @@ def dry_run_preview(setup: Setup) -> DryRun:
     return replace(planned, runs=(with_downloads(first, downloads), *later), notes=notes)
 
 
-def check_student(plan: Plan, parts: Split) -> None:
-    """Raise `ModelError` if no engine can sample the model that is trained. No weights are loaded."""
-    if not student_sampling(plan).offers_tools:
-        _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
+def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listener) -> tuple[str, ...]:
+    """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
+    plan, paths, parts = setup.plan, setup.paths, setup.parts
+    sampling, tokenizer = student_sampling(plan), trainer.load_tokenizer
+    assert tokenizer is not None
+    if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
+        tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
+    if plan.stop_after_code and tokenizer().style is not PromptStyle.CHAT:
+        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
+    if sampling.offers_tools:
+        check_tool_calling(plan.base, tokenizer())
+
+    has_trained = not setup.spec.fresh and paths.cycle(1).figures.exists()
+    with waiting(listener, "checking the model"):
+        disk = setup.checked_disk()
+        notes = _training_notes(plan, parts, disk)
+        if has_trained:
+            return notes
+        check_enough_steps(plan)
+        if not sampling.offers_tools:  # raises if no engine can sample the model
+            _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
+
+    listener(Note("trying a step of training"))
+    trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
+    return notes + _duration_notes(plan, planned, parts, trial)
 
 
-def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:
+def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:
     """The memory and the disk space that the unfinished trainings need."""
     if not disk.trainings:
         return ()
@@ -217,7 +248,7 @@ def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]
     )
 
 
-def duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> tuple[str, ...]:
+def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> tuple[str, ...]:
     """How long the run may take. That mostly depends on the answers' length and on how many pass, so it is a range."""
     if trial.speeds is None or plan.settings.is_agent:  # an agent's time goes into its commands
         return ()
