@@ -2,8 +2,8 @@
 
 Training has its own process, so that all its memory is released and a driver crash does not affect the run. On several
 GPUs, ``accelerate launch -m`` starts several processes. Standard output carries JSON lines: ``{"step": …}`` for each
-optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"done": …}``,
-``{"failed": …}`` or ``{"out_of_memory": …}`` at the end. Everything else goes to standard error.
+optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"failed": …}``
+or ``{"out_of_memory": …}`` after an error. Everything else goes to standard error.
 """
 
 from __future__ import annotations
@@ -52,7 +52,6 @@ def main(path: str) -> int:
         why = f"{type(error).__name__}: {first_line(error)}"
         report_progress(failed=f"training failed: {why}" + ("" if advice is None else f"; {advice}"))
         raise
-    report_progress(done=True)
     return 0
 
 
