@@ -219,12 +219,12 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
     has_trained = not setup.spec.fresh and paths.cycle(1).figures.exists()
     with waiting(listener, "checking the model"):
         disk = setup.checked_disk()
-        notes = _training_notes(plan, parts, disk)
         if has_trained:
-            return notes
+            return _training_notes(plan, parts, disk)
         check_enough_steps(plan)
         if not sampling.offers_tools:  # raises if no engine can sample the model
             _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
+        notes = _training_notes(plan, parts, disk)
 
     listener(Note("trying a step of training"))
     trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
