@@ -12,7 +12,7 @@ import re
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.files import stem
@@ -25,15 +25,15 @@ from halo_forge.problems.registry import names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
-from halo_forge.runs.judging import in_language_of
+from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
-from halo_forge.training.held_out import TRAINING_SETS
+from halo_forge.training.held_out import TRAINING_SETS, is_known_set, without_own_tests
 from halo_forge.training.plan import RunPaths
-from halo_forge.types.events import Listener, Note
+from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
 _MAX_SEARCHED_ENTRIES = 50_000
@@ -56,7 +56,7 @@ class ResultSource:
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
     for source in map(str, spec.sources):
-        if not os.path.exists(source) and source.partition(":")[0] in (*names(), *BENCHMARKS, *DATA_SETS):
+        if is_known_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded = load_results([str(source) for source in spec.sources])
     for note in loaded.notes:
@@ -67,7 +67,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         _check_exportable(result)
         ids = [name for name in result.problems or () if only is None or name in only]
         if ids:
-            sources.append(ResultSource(result, _problems_of(result, ids, spec)))
+            sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
         what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
         raise UserError(f"the results have {what}, so there is nothing to export")
@@ -84,7 +84,7 @@ def _check_exportable(result: Result) -> None:
         raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
 
 
-def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet:
+def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Listener) -> ProblemSet:
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
     name = str(result.setting("problems", "name"))
     failure: UserError | None = None
@@ -96,14 +96,17 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet
         else:
             declare(reads=[prompts, result.path], writes=[data_output(Path(spec.output))])
             reject_infilling_problems(problem_set.problems, "data export")
-            return problem_set
+            if spec.allow_test_problems:
+                return problem_set
+            return replace(problem_set, problems=without_own_tests(prompts, problem_set.problems, listener))
     raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
 
 
 def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
     path = quote_path(result.path)
+    verifier = str(result.setting("verifier"))
     try:
-        problem_set = in_language_of(str(result.setting("verifier")), load_problems(prompts, only=ids))
+        problem_set = adapt_to_verifier(in_language_of(verifier, load_problems(prompts, only=ids)), verifier, ignore)
     except ProblemFileError as error:
         raise ProblemFileError(f"the problems of {path}: {error}") from error
     counts = result.problems or {}
@@ -115,6 +118,10 @@ def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
 
 def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name. The file or the result may have moved since."""
+    recorded = os.path.expanduser(str(result.setting("prompts") or ""))  # earlier versions stored only the name
+    is_fetched = result.setting("problems", "revision") is not None  # a missing file must not be sought on the hub
+    if recorded and (is_fetched or os.path.exists(recorded)):
+        yield recorded
     if (match := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
         yield f"{match[1]}:{match[2]}"
     known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names(), *TRAINING_SETS, *TRAINING_SETS.values())

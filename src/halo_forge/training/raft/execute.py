@@ -38,7 +38,13 @@ from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.forgeable import without_forgeable
 from halo_forge.training.gguf_export import Exporter, gguf_file
-from halo_forge.training.held_out import TRAINING_SETS, not_learned, refuse_test_set, without_duplicates
+from halo_forge.training.held_out import (
+    TRAINING_SETS,
+    not_learned,
+    refuse_test_set,
+    without_duplicates,
+    without_own_tests,
+)
 from halo_forge.training.outputs import model_folders, raft_outputs
 from halo_forge.training.phases import (
     FOR_OTHER_LANGUAGE,
@@ -50,26 +56,20 @@ from halo_forge.training.phases import (
 )
 from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.progress import TrainingProgress
-from halo_forge.training.raft.agent import (
-    as_gguf,
-    check_engines,
-    check_tool_calling,
-    student_sampling,
-    with_default_agent,
-)
+from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import write_raft_page
-from halo_forge.training.raft.preview import check_student, dry_run_preview, duration_notes, preview, training_notes
+from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
 from halo_forge.training.references import passing_references
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.resume import StoredDefaults, claim, close_session, stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
-from halo_forge.training.trial import check_enough_steps, disk_needs, remove_killed_trials, try_training
-from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Listener, Note, Planned, ignore, waiting, without_plans
+from halo_forge.training.trial import remove_killed_trials
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
@@ -120,7 +120,8 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         os.environ[WHOLE_COMPLETIONS] = "1"
     exporter = Exporter.of(spec, source, cancel)
 
-    summary = _run_cycles(spec, plan, source, exporter, paths, problems, listener, cancel)
+    setup = Setup(spec, plan, source, paths, problems.parts, problems.others, exporter)
+    summary = _run_cycles(setup, problems.sets[-1], listener, cancel)
 
     chosen_cycle = paths.cycle(summary["chosen_cycle"])
     if exporter is not None:
@@ -145,8 +146,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     spec, problems = _fit_to_run(spec, problems, learned, paths, listener)
     plan = _plan(spec, Path(), problems)  # the preview finds the base model's directory itself
     exporter = Exporter.of(spec, source, cancel)
-    keep = KeepMerged(spec.keep_merged)
-    return dry_run_preview(plan, source, paths, problems.parts, problems.others, keep, exporter, fresh=spec.fresh)
+    return dry_run_preview(Setup(spec, plan, source, paths, problems.parts, problems.others, exporter))
 
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
@@ -208,6 +208,8 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     """The problems without those that would be both learned and tested. An earlier release's run keeps its split."""
     parts = problems.parts
     if problems.revision == RULES_REVISION:
+        if isinstance(spec, RaftSpec):
+            parts = replace(parts, train=without_own_tests(str(spec.prompts), parts.train, listener))
         parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
         parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
 
@@ -239,31 +241,16 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     return spec.model_copy(update=update)
 
 
-def _run_cycles(
-    spec: _Spec,
-    plan: Plan,
-    source: ModelSource,
-    exporter: Exporter | None,
-    paths: RunPaths,
-    problems: _Problems,
-    listener: Listener,
-    cancel: threading.Event,
-) -> JSONObject:
+def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, cancel: threading.Event) -> JSONObject:
     """Check that the model can be trained, claim the directory, and run the loop. Returns the summary."""
-    parts, sampling = problems.parts, student_sampling(plan)
+    spec, plan, source, paths = setup.spec, setup.plan, setup.source, setup.paths
+    sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
-    if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
-        tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
-    if plan.stop_after_code and tokenizer().style is not PromptStyle.CHAT:
-        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
-    if sampling.offers_tools:
-        check_tool_calling(plan.base, tokenizer())
-
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, unpacked_from=gguf_file(source))
-    planned = preview(plan, paths, parts, problems.others, fresh=spec.fresh)
-    notes = _preflight(spec, plan, planned, trainer, exporter, paths, parts, listener)
+    planned = preview(setup)
+    notes = preflight(setup, planned, trainer, listener)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
     remove_killed_trials(paths.root)
@@ -285,15 +272,14 @@ def _run_cycles(
         rejudges_earlier=paths.corrected.exists(),
         base_results=base_results,
         allow_in_process=spec.allow_in_process,
+        as_gguf=partial(as_gguf, source, paths.gguf_folder) if sampling.offers_tools else None,
     )
-    if sampling.offers_tools:
-        runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
-    train_by_id = {problem.id: problem for problem in parts.train}
+    train_by_id = {problem.id: problem for problem in setup.parts.train}
 
     @cache
     def references() -> list[TrainingCandidate]:
-        training_set = problems.sets[-1].only(plan.train)
-        return [] if spec.is_agent else passing_references(training_set, tokenizer(), spec, listener, cancel)
+        problems = training_set.only(plan.train)
+        return [] if spec.is_agent else passing_references(problems, tokenizer(), spec, listener, cancel)
 
     cycles = Cycles(plan, paths, runner, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
     try:
@@ -302,34 +288,6 @@ def _run_cycles(
         raise PhaseFailed(f"{failed}; run the same command to resume") from failed
     finally:
         close_session(paths)
-
-
-def _preflight(
-    spec: _Spec,
-    plan: Plan,
-    planned: DryRun,
-    trainer: Trainer,
-    exporter: Exporter | None,
-    paths: RunPaths,
-    parts: Split,
-    listener: Listener,
-) -> tuple[str, ...]:
-    """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
-    disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
-    has_trained = not spec.fresh and paths.cycle(1).figures.exists()
-    with waiting(listener, "checking the model"):
-        disk.check(paths.root)
-        if exporter is not None:
-            exporter.check(plan.base)
-        if not has_trained:
-            check_enough_steps(plan)
-            check_student(plan, parts)
-        notes = training_notes(plan, parts, disk)
-    if not has_trained:
-        listener(Note("trying a step of training"))
-        trial = try_training(trainer, plan.base, plan.training, exporter, paths.root, disk)
-        notes += duration_notes(plan, planned, parts, trial)
-    return notes
 
 
 def _choose_problems(spec: _Spec, listener: Listener) -> _Problems:
