@@ -76,7 +76,7 @@ def deliver(
     store.write_result(result_json)
     if not result.unscored and not result.missing:
         store.finish()
-    result = result.model_copy(update={"run": result_json["run"], "path": str(path), "name": result_name(path)})
+    result = Result.model_validate({**result_json, "path": str(path), "name": result_name(path)})
     if result.swe_bench is not None:
         _write_swe_bench_files(result, problems, store, model_names)
     listener(Finished(result))

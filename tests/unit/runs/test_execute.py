@@ -278,3 +278,19 @@ def test_an_engine_refuses_options_that_it_lacks() -> None:
     assert refusal(run, concurrency=2, kind=ModelError).startswith("--concurrency is for servers")
     assert refusal(run, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")
     assert refusal(run, engine="nothing", kind=ModelError).startswith("unknown engine 'nothing'")
+
+
+def test_the_backup_of_later_tries_is_not_an_unfinished_run() -> None:
+    run(tries=2, output="all/r.json")
+    run(tries=2, output="all/r.json", fresh=True)
+    assert load_results(["all"]).notes == []
+    assert [result.path for result in load_results(["all"], unfinished=True).results] == ["all/r.json"]
+
+
+def test_the_returned_result_hides_the_home_directory_like_its_file(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", "/home/ada")
+    failing = ["```bash\necho /home/ada/x is missing >&2; exit 1\n```"]
+    write_answers(a=failing, b=failing)
+    result, _ = run()
+    assert "~/x is missing" in result.model_dump_json()
+    assert "/home/ada" not in result.model_dump_json()

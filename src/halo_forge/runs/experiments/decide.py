@@ -232,7 +232,12 @@ def _stored_result(model: Any) -> Result | None:
         return model
     path = os.path.expanduser(model) if isinstance(model, str | os.PathLike) else ""
     is_result = path.endswith(".json") and not path.startswith((SCRIPTED, "@")) and not is_url(path)
-    return load_results([path]).results[0] if is_result else None
+    if not is_result:
+        return None
+    results = load_results([path]).results
+    if not results:
+        raise UserError(f"--model {quote_path(path)} is not the result of a run; give a result, or a model")
+    return results[0]
 
 
 def _model_names(

@@ -364,3 +364,8 @@ def test_a_stored_result_has_to_be_of_these_problems() -> None:
     assert refusal(shared, {"a": {"n": 1, "c": 1, "hash": b.hash}}) == (
         f"x.json has another problem under the id 'a'; {advice}, or its model"
     )
+
+
+def test_a_json_file_that_is_no_result_is_refused() -> None:
+    write_lines("c.json", [{"kind": "halo-forge comparison"}])
+    assert refusal(decided, "c.json", GOOD) == "--model c.json is not the result of a run; give a result, or a model"
