@@ -49,7 +49,7 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
     source = FromFile(spec, chosen, listener, cancel)
-    answered = set(count_samples(str(spec.samples_file), chosen.problems))
+    answered = set(count_samples(str(spec.samples_file), chosen.selection))
     context = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
     with context as judging:
         check_outputs(spec, source.output, chosen)

@@ -65,7 +65,7 @@ class FromFile:
         # Up to format 2, files of samples were read in another way. The first format has no number.
         self._has_old_format = stored is not None and stored.get("format") in (None, 2)
         self._stored_count = self._count_of_last_session()
-        self._counted_samples = self._stored_count or CountedSamples.count(self._path, self._problems)
+        self._counted_samples = self._stored_count or CountedSamples.count(self._path, self._problems, chosen.selection)
         self.scope = Scope({problem.id for problem in self._problems.problems})
         self.wanted = self.total = self._counted_samples.total
 
@@ -80,7 +80,7 @@ class FromFile:
         """The ids of the problems with a sample. ``None`` if the set has no projects, to save reading a huge file."""
         if not any(problem.is_tree for problem in self._problems.problems):
             return None
-        return set(count_samples(self._path, self._problems))
+        return set(count_samples(self._path, self._problems)) if self.total else set()
 
     def open(self) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that does nothing: samples from a file need no model to be loaded."""

@@ -43,11 +43,13 @@ class ChosenProblems:
     """The problems that were selected for a run, with the shard that they belong to.
 
     Attributes:
+        selection: the problems of all shards.
         shard: the shard of the selection that this run covers; ``None`` if it covers all.
         shard_settings: what a result records so that ``benchmark merge`` can join it with those of the other shards.
     """
 
     problems: ProblemSet
+    selection: ProblemSet
     shard: Shard | None
     shard_settings: JSONObject
 
@@ -70,14 +72,14 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
     problems = mark_unavailable(in_language_of(spec.verifier, problems))
     if spec.for_training:
         problems = problems.in_training()
-    chosen = ChosenProblems(problems, shard=None, shard_settings={})
+    chosen = ChosenProblems(problems, problems, shard=None, shard_settings={})
     if spec.shard is not None:
         shard = Shard.parse(spec.shard)
         source = spec.prompts if isinstance(spec.prompts, str) else problems.name
         settings = {"number": shard.number, "count": shard.parts, "prompts": source, "hash": problems.hash}
         if spec.shuffle is not None:
             settings["shuffle"] = spec.shuffle
-        chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
+        chosen = ChosenProblems(problems.shard(*shard), problems, shard, {"shard": settings})
     if spec.harness is not None:
         reject_infilling_problems(chosen.problems.problems, "--protocol")
         spec.harness.check(chosen.problems.problems)

@@ -96,6 +96,7 @@ def merge(
     """Join the results, and write the merged one. `prompts` overrides the problem set's path in the shards."""
     shards = sorted(map(_ShardResult.of, _load(results, listener)), key=lambda shard: shard.number)
     _check_complete(shards)
+    shards.sort(key=lambda shard: not shard.result.total)  # the first one describes the model, so it needs samples
     identity = _merged_identity(shards)
     source = os.path.expanduser(shards[0].result.setting("shard", "prompts")) if prompts is None else prompts
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards)
@@ -120,7 +121,8 @@ def merge(
     cost = shards[0].result.cost
     prices = None if cost is None else cost.prices
     # The times of only some shards would be too short. The samples of continued episodes lack their earlier times.
-    is_timed = all(s.result.timing.verification_time is not None and EARLIER_TIMES not in s.identity for s in shards)
+    sampled = [shard for shard in shards if shard.result.total]
+    is_timed = all(s.result.timing.verification_time is not None and EARLIER_TIMES not in s.identity for s in sampled)
     with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may hold outdated verdicts
         for shard in shards:
             shard.add_to(store, timed=is_timed)

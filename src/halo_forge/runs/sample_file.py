@@ -51,12 +51,13 @@ class CountedSamples:
     state: _FileStat | str
 
     @classmethod
-    def count(cls, path: str, problems: ProblemSet) -> CountedSamples:
-        """Count the samples at `path`, and record its size and hash."""
+    def count(cls, path: str, problems: ProblemSet, selection: ProblemSet | None = None) -> CountedSamples:
+        """Count the samples at `path`, and record its size and hash. A shard of a `selection` may have none."""
         state = _state(path)
         if state is None and os.path.exists(path):
             raise SampleFileError(f"{path} is not a regular file, and it has to be read twice; copy it to one")
-        total = count_samples(path, problems).total()  # raises the error for a missing file
+        counts = count_samples(path, selection or problems)  # raises the error for a missing file
+        total = sum(counts[problem.id] for problem in problems.problems)
         if state is None or _state(path) != state:
             raise SampleFileError(f"{path} is being written to; score it when it is complete, or score a copy")
         if isinstance(state, str):
@@ -103,6 +104,8 @@ def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey |
         for stored in read_samples_file(judged)
         if stored.sample.problem_id in problem_ids
     }
+    if not judged_text_hashes:
+        return None
     for sample in read_samples(path, problems):
         text_hash = hash((sample.form, sample.text))
         if judged_text_hashes.pop(sample.key, text_hash) != text_hash:

@@ -15,7 +15,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import with_tries
 from halo_forge.store import JudgedSample, Times
-from halo_forge.types import Case, FinishReason, Language, Outcome, Problem, Sample, SamplingOverrides, Verdict
+from halo_forge.types import Anomaly, Case, FinishReason, Language, Outcome, Problem, Sample, SamplingOverrides, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
@@ -220,3 +220,12 @@ def test_functions_without_a_main_get_advice_in_place_of_the_linkers_words() -> 
     assert "ask for a whole program in the prompt" in shown(found)
     other = detail.replace("`main'", "`main_loop()'")
     assert "no_main" not in str(kinds(result([judged(PROBLEMS[0], 0, Outcome.COMPILE_ERROR, other)])))
+
+
+def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() -> None:
+    refused = {"text": "", "finish_reason": FinishReason.REFUSED, "refusal": "no"}
+    cut = {"text": "```cpp\nint main() {", "finish_reason": FinishReason.LENGTH, "anomalies": (Anomaly.CONTEXT_FULL,)}
+    for kind, sample in (("refused", refused), ("context_full", cut)):
+        assert kinds(result([judged(problem, 0, Outcome.NO_CODE, **sample) for problem in PROBLEMS])) == [
+            (kind, 10, 10)
+        ]

@@ -23,6 +23,7 @@ from support.running import (
     change_problems,
     other_run,
     passes,
+    plan,
     read_json,
     read_lines,
     refusal,
@@ -196,3 +197,17 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     )
     Path("parts/2.problems.jsonl").unlink()
     assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"
+
+
+def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
+    write_lines("s.jsonl", [{"task_id": "b", "solution": RIGHT}])
+    assert plan(samples_file="s.jsonl", shard="1/2").runs[0].samples == 0
+    run_shards(samples_file="s.jsonl")
+    write_lines("s.jsonl", [{"task_id": "b", "solution": RIGHT}] * 2)
+    parts = run_shards(samples_file="s.jsonl", results_jsonl=True, html="pages/")
+    assert [passes(part) for part in parts] == [{}, {"b": (2, 2)}]
+
+    whole, _ = run(samples_file="s.jsonl")
+    result = merged()
+    assert (passes(result), result.run, result.missing) == (passes(whole), whole.run, 0)
+    assert result.timing.verification_time is not None

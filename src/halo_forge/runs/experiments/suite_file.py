@@ -119,12 +119,12 @@ def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_
 
 
 def _merge(*layers: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge settings, later layers winning. ``greedy`` and ``samples`` or ``temperature`` override each other."""
+    """Merge settings, later layers winning. ``greedy`` and settings that contradict it override each other."""
     settings: dict[str, Any] = {}
     for layer in layers:
         if layer.get("greedy"):
             settings = {name: value for name, value in settings.items() if name not in ("samples", "temperature")}
-        elif "samples" in layer or "temperature" in layer:
+        elif layer.get("samples", 1) != 1 or layer.get("temperature", 0) != 0:
             settings.pop("greedy", None)
         settings |= layer
     return settings

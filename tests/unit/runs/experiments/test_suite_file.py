@@ -179,3 +179,9 @@ def test_the_advice_fits_the_mistake(content: dict[str, object], message: str) -
     with pytest.raises(UserError) as caught:
         read_suite(content).specs()
     assert str(caught.value) == f"suite: {message}"
+
+
+def test_one_sample_or_temperature_0_keeps_greedy() -> None:
+    models = [{"model": "a", "samples": 1}, {"model": "b", "temperature": 0}]
+    specs = read_suite({"models": models, "benchmarks": ["demo"], "greedy": True}).specs().values()
+    assert [(spec.samples_each, spec.sampling_settings().temperature) for spec in specs] == [(1, 0), (1, 0)]
