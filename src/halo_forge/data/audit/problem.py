@@ -14,6 +14,7 @@ from halo_forge.data.audit import trivial
 from halo_forge.data.audit.mutants import mutants
 from halo_forge.data.audit.several_answers import why_needs_checker
 from halo_forge.data.from_repo.commits.review import why_unfair
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.runs.submissions import SubmissionJudge
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
@@ -222,4 +223,4 @@ def _python_reference(problem: Problem) -> ast.Module | None:
         return None
     sample = Sample(problem.id, 0, problem.solution, problem.solution_form)
     program = extract_program(problem, sample)
-    return trivial.parsed(problem.program_of(program, sample.form)) if isinstance(program, str) else None
+    return parse_python(problem.program_of(program, sample.form)) if isinstance(program, str) else None

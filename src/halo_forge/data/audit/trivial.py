@@ -12,18 +12,12 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.types import Problem
 
 _LONGEST_CONSTANT = 1 << 20  # characters
 _ENTRY_POINT = re.compile(r"(?:(?P<class>\w+)\(\)\.)?(?P<function>\w+)")  # f, or Solution().f
 _EQUAL_METHODS = ("assertEqual", "assertEquals", "assertIs", "assertAlmostEqual", "assertListEqual", "assertCountEqual")
-
-
-def parsed(source: str) -> ast.Module | None:
-    try:
-        return ast.parse(source)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return None
 
 
 def constant_output(problem: Problem) -> str | None:
@@ -36,7 +30,7 @@ def constant_output(problem: Problem) -> str | None:
 
 def constant_results(tests: str) -> list[str]:
     """The constant return values, as Python source, that are most likely to pass these tests."""
-    tree = parsed(tests)
+    tree = parse_python(tests)
     expected = Counter(() if tree is None else _expected_literals(tree))
     return [expected.most_common(1)[0][0]] if expected else ["True", "False"]
 
