@@ -18,9 +18,9 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.models.gguf import part_names
-from halo_forge.models.messages import as_objects
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, SGLANG, VLLM, ServedModel
+from halo_forge.models.remote.servers import ollama_entry
 from halo_forge.types import JSONObject
 
 # Never change the text or the way of hashing: stored runs hold fingerprints that were made with them.
@@ -66,8 +66,8 @@ async def take_fingerprint(client: ServerClient, model: ServedModel, *, may_gene
         fingerprint["path"] = hashlib.sha256(model.weights_path.encode(errors="replace")).hexdigest()[:32]
     if model.file is not None and (file_hash := _sampled_hash(model.file)) is not None:
         fingerprint["file"] = file_hash
-    if model.has_ollama_api and (digest := await _ollama_digest(client, model.name)) is not None:
-        fingerprint["digest"] = digest
+    if model.has_ollama_api and (entry := await ollama_entry(client, "tags", model.name)) and entry.get("digest"):
+        fingerprint["digest"] = str(entry["digest"])
     if may_generate and (logprobs := await _test_logprobs(client, model)):
         fingerprint["logprobs"] = logprobs
     return fingerprint
@@ -129,14 +129,6 @@ async def _test_logprobs(client: ServerClient, model: ServedModel) -> _Logprobs:
         return [{str(token): round(max(float(p), -99), 4) for token, p in step.items()} for step in steps if step]
     except (LookupError, TypeError, ValueError, AttributeError):  # the request failed, or has no log-probabilities
         return []
-
-
-async def _ollama_digest(client: ServerClient, name: str) -> str | None:
-    tags = await client.try_json(f"{client.root}/api/tags")
-    for model in as_objects(tags.get("models")):
-        if model.get("name") in (name, f"{name}:latest") and model.get("digest"):
-            return str(model["digest"])
-    return None
 
 
 def _sampled_hash(file: Path) -> str | None:

@@ -156,7 +156,7 @@ async def default_sampling(client: ServerClient, address: Address) -> dict[str, 
 
 async def ollama_context(client: ServerClient, name: str) -> int | None:
     """The context length, in tokens, with which Ollama has loaded a model; ``None`` if it is unknown."""
-    return count_in(await _loaded_model(client, name), "context_length") or None
+    return count_in(await ollama_entry(client, "ps", name), "context_length") or None
 
 
 async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
@@ -168,15 +168,16 @@ async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
         return
     if await client.try_json(f"{client.root}/api/generate", {"model": model.name, "keep_alive": 0}):
         for _ in range(_UNLOAD_POLLS):  # a request that comes too soon would keep the model loaded
-            if await _loaded_model(client, model.name) is None:
+            if await ollama_entry(client, "ps", model.name) is None:
                 return
             await asyncio.sleep(_UNLOAD_POLL_S)
 
 
-async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
-    loaded = await client.try_json(f"{client.root}/api/ps")
-    for model in as_objects(loaded.get("models")):
-        if {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
+async def ollama_entry(client: ServerClient, route: str, name: str) -> JSONObject | None:
+    """A model's entry in Ollama's list of its loaded models (`route` is ``ps``), or of all models (``tags``)."""
+    listing = await client.try_json(f"{client.root}/api/{route}")
+    for model in as_objects(listing.get("models")):
+        if any(model.get(key) in (name, f"{name}:latest") for key in ("name", "model")):
             return model
     return None
 
