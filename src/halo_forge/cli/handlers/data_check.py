@@ -12,7 +12,7 @@ from pathlib import Path
 from rich import progress as bars
 
 from halo_forge.cli import NOT_DONE
-from halo_forge.cli.commands.tools import CheckOptions
+from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
@@ -50,15 +50,7 @@ def check_set(options: CheckOptions) -> int:
     settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     if options.output in ("-", ""):
         raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
-    problems = load_problems(
-        options.problem_set,
-        options.limit,
-        since=options.since,
-        until=options.until,
-        shuffle=options.shuffle,
-        only=read_ids(options.only),
-    )
-    problems = in_language_of(settings.verifier, problems)
+    problems = in_language_of(settings.verifier, load_chosen(options))
     with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
         files = _audit_files(options, problems)
         if options.fresh:
@@ -83,6 +75,12 @@ def check_set(options: CheckOptions) -> int:
         return NOT_DONE
     reference_fails = AuditFinding.REFERENCE_FAILS in findings or AuditFinding.FLAKY in findings
     return 1 if reference_fails or any(audit.submissions_differ for audit in audits) else 0
+
+
+def load_chosen(options: CheckOptions | PrepareOptions) -> ProblemSet:
+    """The problems of the command's set that its options select."""
+    filters = given_options(options, ("limit", "since", "until", "shuffle"))
+    return load_problems(options.problem_set, only=read_ids(options.only), **filters)
 
 
 def _audit_files(options: CheckOptions, problems: ProblemSet) -> AuditFiles | None:

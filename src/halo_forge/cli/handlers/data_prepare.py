@@ -12,15 +12,14 @@ from rich.text import Text
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import PrepareOptions
+from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
-from halo_forge.problems import load_problems
 from halo_forge.report.activities import activity_lines
 from halo_forge.report.progress import Display
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.fields import Shard
-from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.tasks.base import NeedsSetUp
 from halo_forge.tasks.dependencies import store
@@ -37,14 +36,7 @@ def prepare_set(options: PrepareOptions) -> int:
     """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
     problem_set, settings = options.problem_set, JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     with err().status(f"reading {problem_set}"):
-        loaded_set = load_problems(
-            problem_set,
-            options.limit,
-            since=options.since,
-            until=options.until,
-            shuffle=options.shuffle,
-            only=read_ids(options.only),
-        )
+        loaded_set = load_chosen(options)
     if options.shard is not None:
         loaded_set = loaded_set.shard(*Shard.parse(options.shard))
     with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as local_judge:
