@@ -11,7 +11,7 @@ import pickle
 import tempfile
 import weakref
 from collections.abc import Callable
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from functools import partial
 from typing import IO, Any
 
@@ -49,7 +49,8 @@ class Spill:
                 vars(spilled)[name] = self._append(pickle.dumps(value))
         return spilled
 
-    def _append(self, content: bytes) -> _OnDisk:
+    def _append(self, content: bytes) -> Callable[[], Any]:
+        """Write a pickled value to the file, and return the function that loads it."""
         directory = part_directory("tests")
         try:
             if self._file is None or self._load is None:
@@ -63,20 +64,11 @@ class Spill:
         except OSError as error:
             what = f"{directory}: no place for the tests of a large set: {error.strerror}"
             raise ProblemFileError(f"{what}; make room there, set XDG_CACHE_HOME, or use --limit") from None
-        return _OnDisk(self._load, offset, len(content))
+        return partial(self._load, offset, len(content))
 
 
 def _read(file: IO[bytes], offset: int, size: int) -> Any:
     return pickle.loads(os.pread(file.fileno(), size, offset))
-
-
-@dataclass(frozen=True, slots=True)
-class _OnDisk:
-    """The location of a field's value in the temporary file, and the function that loads it."""
-
-    load: Callable[[int, int], Any]
-    offset: int
-    size: int
 
 
 def _on_demand(name: str) -> Any:
@@ -84,7 +76,7 @@ def _on_demand(name: str) -> Any:
 
     def get(problem: Problem) -> Any:
         entry = vars(problem)[name]
-        return entry.load(entry.offset, entry.size) if isinstance(entry, _OnDisk) else entry
+        return entry() if callable(entry) else entry
 
     return property(get, lambda problem, value: vars(problem).update({name: value}))
 
