@@ -18,7 +18,6 @@ from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
-from halo_forge.verifiers.python.interpreter import Interpreter
 
 NAME = "custom"
 _WRAPPER_SCRIPT = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
@@ -49,9 +48,7 @@ class CustomVerifier:
             return builder.build(code.outcome, compiled=False, detail=code.detail)
         limits = self._limits(problem)
         source = problem.program_of(code, sample.form)
-        python = self.context.interpreter
-        tool_directories, search_path = self.tools()
-        execution = self.context.run(_command(problem, sample, source, limits, python, tool_directories, search_path))
+        execution = self.context.run(self._command(problem, sample, source, limits))
         outcome, detail = _outcome(execution, limits)
         report = _report(execution)
         passed, total = report.get("tests_passed"), report.get("tests_total")
@@ -86,37 +83,30 @@ class CustomVerifier:
             stack_mb=compiler.stack_mb,
         )
 
-
-def _command(
-    problem: Problem,
-    sample: Sample,
-    code: str,
-    limits: ResourceLimits,
-    python: Interpreter,
-    read_only: tuple[Path, ...],
-    path: str,
-) -> Command:
-    assert problem.custom is not None
-    description = {
-        "id": problem.id,
-        "prompt": problem.prompt,
-        "language": problem.language.value,
-        "entry_point": problem.entry_point,
-    }
-    files = {
-        **problem.custom.files,
-        f"solution.{problem.language.info.extension}": code,
-        "answer.txt": sample.text,
-        "problem.json": json.dumps(description),
-    }
-    return Command(
-        argv=("/bin/sh", "-c", _WRAPPER_SCRIPT, NAME, RESULT_FD, problem.custom.command),
-        limits=limits,
-        files={name: text.encode("utf-8", "replace") for name, text in files.items()},
-        wants_result=True,
-        read_only=tuple(dict.fromkeys([*python.read_only, *read_only])),
-        env={"PATH": path, "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"},
-    )
+    def _command(self, problem: Problem, sample: Sample, code: str, limits: ResourceLimits) -> Command:
+        assert problem.custom is not None
+        description = {
+            "id": problem.id,
+            "prompt": problem.prompt,
+            "language": problem.language.value,
+            "entry_point": problem.entry_point,
+        }
+        files = {
+            **problem.custom.files,
+            f"solution.{problem.language.info.extension}": code,
+            "answer.txt": sample.text,
+            "problem.json": json.dumps(description),
+        }
+        python = self.context.interpreter
+        tool_directories, search_path = self.tools()
+        return Command(
+            argv=("/bin/sh", "-c", _WRAPPER_SCRIPT, NAME, RESULT_FD, problem.custom.command),
+            limits=limits,
+            files={name: text.encode("utf-8", "replace") for name, text in files.items()},
+            wants_result=True,
+            read_only=tuple(dict.fromkeys([*python.read_only, *tool_directories])),
+            env={"PATH": search_path, "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"},
+        )
 
 
 def _outcome(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]:
