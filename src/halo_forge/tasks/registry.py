@@ -45,13 +45,10 @@ class Tasks:
         """`programs` judges the problems that ask for an ordinary program."""
         versions = programs.versions if isinstance(programs, AutoVerifier) else {}
         self.programs = programs
+        self.languages = programs.languages
         self.context = TaskContext(context, programs, versions)
         self._tasks = {kind: kind.open(self.context) for kind in KINDS.values()}
         self._tasks_with_set_up = [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
-
-    @property
-    def languages(self) -> frozenset[Language]:
-        return self.programs.languages
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         return self.programs.prepare(languages)
@@ -102,11 +99,9 @@ class Tasks:
     def _needing_set_up(self, problems: Sequence[Problem]) -> Iterator[tuple[NeedsSetUp, list[Problem]]]:
         """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""
         judgeable = [problem for problem in problems if problem.fault is None]
-        for task in self._tasks.values():
-            if isinstance(task, NeedsSetUp):
-                task_problems = [problem for problem in judgeable if self.of(problem) is task]
-                if task_problems:
-                    yield task, task_problems
+        for task in self._tasks_with_set_up:
+            if task_problems := [problem for problem in judgeable if self.of(problem) is task]:
+                yield task, task_problems
 
 
 def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:

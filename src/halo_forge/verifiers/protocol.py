@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from halo_forge.answers.extract import program_digest
 from halo_forge.answers.protocols.base import HarnessProtocol
@@ -11,20 +10,14 @@ from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 
 
-@dataclass(frozen=True, slots=True)
 class ProtocolVerifier:
     """Wraps a verifier: `protocol` extracts the program from each answer, and the verifier judges it as it is."""
 
-    verifier: Verifier
-    protocol: HarnessProtocol
-
-    @property
-    def name(self) -> str:
-        return self.verifier.name
-
-    @property
-    def languages(self) -> frozenset[Language]:
-        return self.verifier.languages
+    def __init__(self, verifier: Verifier, protocol: HarnessProtocol) -> None:
+        self.name = verifier.name
+        self.languages = verifier.languages
+        self.verifier = verifier
+        self.protocol = protocol
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         return self.verifier.prepare(languages)

@@ -41,12 +41,9 @@ class AutoVerifier:
         """Combine verifiers; `custom` judges the problems that have their own test command."""
         self._custom = custom
         self.by_language = by_language
+        self.languages = frozenset(by_language)
         self.versions: dict[Language, Mapping[str, str]] = {}  # the tool versions of each prepared language
         self._prepare_lock = threading.Lock()
-
-    @property
-    def languages(self) -> frozenset[Language]:
-        return frozenset(self.by_language)
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         """Check that the tools for `languages` are installed. Other languages are not looked at."""
