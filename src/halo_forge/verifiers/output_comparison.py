@@ -263,41 +263,29 @@ def judge_cases(
     total = len(problem.cases)
     passed = 0
     cpu_s = 0.0
-    # These describe the first case that failed.
-    outcome = Outcome.ACCEPTED
-    detail = ""
-    failed_case = None
-    stdout = None
-    errors = None
+    first_failure: partial[Verdict] | None = None  # builds the verdict once the totals are known
     for number, case in enumerate(problem.cases, 1):
         prefix = f"case {number} of {total}: " if total > 1 else ""
         try:
             execution, failed = judge(case)
         except CheckerError as error:
-            if failed_case is None:
+            if first_failure is None:
                 raise CheckerError(f"{prefix}{error}") from error
             break
         cpu_s += execution.cpu_s
         if failed is None:
             passed += 1
             continue
-        if failed_case is None:
+        if first_failure is None:
             outcome, reason = failed
-            detail = prefix + reason
-            failed_case = number
             stdout = truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
+            errors = None
             if problem.wants_errors:
                 errors = safe_errors.case_error_text(problem, number, execution, failed, builder.answer)
+            first_failure = partial(
+                builder.build, outcome, detail=prefix + reason, case=number, stdout=stdout, errors=errors
+            )
         if failed[0] is Outcome.TIME_LIMIT or problem.stop_at_first_failure:
             break
-    return builder.build(
-        outcome,
-        compiled=True,
-        detail=detail,
-        cpu_s=cpu_s,
-        passed=passed,
-        total=total,
-        case=failed_case,
-        stdout=stdout,
-        errors=errors,
-    )
+    build = first_failure or partial(builder.build, Outcome.ACCEPTED)
+    return build(compiled=True, cpu_s=cpu_s, passed=passed, total=total)
