@@ -19,7 +19,7 @@ from importlib import import_module, resources
 from pathlib import Path
 
 from halo_forge._util.cache import cached_directory, evict
-from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import Checker, Convention
 from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
@@ -67,14 +67,7 @@ def check_tools(checker: Checker) -> None:
 
 
 def start_command(context: JudgeContext, checker: Checker, limits: ResourceLimits) -> Command:
-    """The command that starts a checker, without arguments. The caller adds the subject to a JudgeError's text."""
-    try:
-        return _start_command(context, checker, limits)
-    except ToolchainError as error:
-        raise JudgeError(f"can't be built: {error}") from error
-
-
-def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimits) -> Command:
+    """The command that starts a checker, without arguments. The caller adds the subject to an error's text."""
     files = {name: text.encode("utf-8", "replace") for name, text in checker.files.items()}
     if _lacks_testlib(checker):
         files[testlib.NAME] = testlib.header()

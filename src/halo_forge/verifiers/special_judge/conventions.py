@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from halo_forge.errors import JudgeError
+from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.types import Case, Checker, Convention, Execution, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext, failure, shorten
@@ -60,6 +60,8 @@ class SpecialJudge:
         limits = replace(limits, cpu_s=max(limits.cpu_s, 2 * answer_cpu_s))
         try:
             return cls(context, checker, role, start_command(context, checker, limits))
+        except ToolchainError as error:
+            raise JudgeError(shorten(f"the {role} of the problem can't be built: {error}")) from error
         except JudgeError as error:
             raise JudgeError(shorten(f"the {role} of the problem {error}")) from error
 
