@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import replace
 
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
@@ -35,13 +35,18 @@ def refuse_test_set(option: str, name: str) -> None:
         raise UserError(f"{option} {name}: these problems only test; train on {TRAINING_SETS[name]}")
 
 
-def without_own_tests(name: str, problems: Sequence[Problem], listener: Listener) -> tuple[Problem, ...]:
-    """The `problems` of a set such as ``mbcpp:train``, without those that repeat a problem of its test split."""
+def without_own_tests(
+    name: str, problems: Sequence[Problem], listener: Listener, keep: Container[str] = ()
+) -> tuple[Problem, ...]:
+    """The `problems` of a set such as ``mbcpp:train``, without those that repeat a problem of its test split.
+
+    `keep` has the ids that a stored run already trains on, which it needs to resume.
+    """
     test_set = next((test for test, train in TRAINING_SETS.items() if train == name), None)
     pairs = [] if test_set is None else overlap(problems, load_problems(test_set).problems)
-    if pairs:
-        listener(Note(f"note: {pluralise(len(pairs), 'problem is', 'problems are')} left out: {test_set} has them too"))
-    return _without(problems, {train_id for train_id, _ in pairs})
+    if ids := {train_id for train_id, _ in pairs if train_id not in keep}:
+        listener(Note(f"note: {pluralise(len(ids), 'problem is', 'problems are')} left out: {test_set} has them too"))
+    return _without(problems, ids)
 
 
 def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) -> Split:

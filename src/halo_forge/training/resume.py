@@ -36,6 +36,7 @@ class StoredDefaults:
     prompt_revision: int
     is_agent: bool
     max_tokens: int | None
+    train: frozenset[str]  # the ids of the problems to train on
 
 
 def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
@@ -48,6 +49,7 @@ def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
         prompt_revision=settings.get("prompt_revision", FIRST_PROMPT_REVISION),
         is_agent=bool(settings.get("agent")),
         max_tokens=settings.get("max_tokens"),
+        train=frozenset(stored.get("train", ())),
     )
 
 

@@ -142,6 +142,9 @@ class TrainingCandidate:
     history: tuple[Turn, ...] = ()
 
 
+Candidate = TrainingCandidate  # alias for the name in earlier releases
+
+
 ProgramOf = Callable[[TrainingCandidate], str | None]
 """Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
 
@@ -159,6 +162,9 @@ class TrainingSelection:
     @property
     def per_problem(self) -> dict[str, int]:
         return dict(sorted(Counter(candidate.sample.problem_id for candidate in self.kept).items()))
+
+
+Selection = TrainingSelection  # alias for the name in earlier releases
 
 
 class DuplicateFilter:

@@ -19,6 +19,7 @@ from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.held_out import TRAINING_SETS, is_known_set, not_learned, without_duplicates, without_own_tests
+from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
 from halo_forge.training.spec import RaftSpec
 from halo_forge.training.split import Split, split
@@ -98,7 +99,9 @@ def test_a_training_set_loses_the_problems_of_its_test_split(tmp_path: Path, mon
     assert without_own_tests("demo-train", train, events.append) == train[1:]
     assert events[0].text.startswith("note: 1 problem is left out")
     raft = RaftSpec(model="m", prompts="demo-train", limit=5, dev_share=0)
-    assert execute._hold_out(raft, execute._choose_problems(raft, ignore), [], ignore).parts.train == train[1:]
+    _, fitted = execute._fit_to_run(raft, execute._choose_problems(raft, ignore), [], RunPaths(tmp_path), ignore)
+    assert fitted.parts.train == train[1:]
+    assert without_own_tests("demo-train", train, ignore, keep={train[0].id}) == train
     export = ExportSpec(sources=["demo-train"], format="grpo", limit=5, output=tmp_path / "rows.jsonl")
     assert export_data(export, ignore, threading.Event()).rows == 4
 

@@ -200,6 +200,10 @@ def _fit_to_run(
     stored = None if spec.fresh else stored_defaults(paths)
     if stored is not None:
         problems = replace(problems, revision=stored.rules_revision)
+    if isinstance(spec, RaftSpec):
+        in_use = frozenset() if stored is None else stored.train
+        train = without_own_tests(str(spec.prompts), problems.parts.train, listener, keep=in_use)
+        problems = replace(problems, parts=replace(problems.parts, train=train))
     problems = _hold_out(spec, problems, learned, listener)
     return _with_defaults(spec, problems, stored, listener), problems
 
@@ -208,8 +212,6 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     """The problems without those that would be both learned and tested. An earlier release's run keeps its split."""
     parts = problems.parts
     if problems.revision == RULES_REVISION:
-        if isinstance(spec, RaftSpec):
-            parts = replace(parts, train=without_own_tests(str(spec.prompts), parts.train, listener))
         parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
         parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
 

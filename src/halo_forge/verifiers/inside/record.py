@@ -109,7 +109,7 @@ class Record:
             self.write({"outcome": self.outcome, "detail": self._detail})
 
     def skip(self, test: str, *, by_solution: bool) -> bool:
-        """Record that a test was skipped. Returns whether that is a failure, as it always is `by_solution`."""
+        """Record that a test was skipped. Returns whether that is a failure, which a skip `by_solution` always is."""
         is_failure = by_solution or not self.allows_skips
         if is_failure:
             self.fail_with("wrong_answer", f"{test}: the solution skipped it")
