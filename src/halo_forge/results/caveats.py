@@ -28,6 +28,7 @@ from halo_forge.verifiers.python.processes import runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
+_HIGH_TEMPERATURE = 1.5
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
 _COMMON_PACKAGES = frozenset(
     """PIL bs4 cv2 dateutil django flask lxml matplotlib more_itertools mpmath networkx nltk numpy openpyxl pandas
@@ -337,6 +338,14 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
         yield _on_samples("perhaps_drafts", drafts, what, "put the <think> of the chat template before every text")
 
 
+def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
+    """Warn of a temperature at which models write nonsense, which would otherwise look like a low token limit."""
+    temperature, samples = run.result.setting("sampling", "temperature"), run.result.samples
+    if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and samples.passed < samples.total:
+        what = f"the temperature is {temperature:g}, and code is usually measured at 1 or less"
+        yield Caveat("high_temperature", what, "try --greedy before you change anything else", samples=samples.total)
+
+
 def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
     for fault, affected in run.frequent_faults():
         what = f"{run.share(affected)} {answer_faults.DESCRIPTIONS[fault]}"
@@ -516,6 +525,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _filtered,
     _only_reasoning,
     _perhaps_drafts,
+    _high_temperature,
     _answer_faults,
     _cut_off,
     _episodes_cut_short,

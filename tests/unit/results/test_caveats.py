@@ -229,3 +229,11 @@ def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() ->
         assert kinds(result([judged(problem, 0, Outcome.NO_CODE, **sample) for problem in PROBLEMS])) == [
             (kind, 10, 10)
         ]
+
+
+def test_a_high_temperature_is_named_before_the_token_limit() -> None:
+    nonsense = {"text": "Zebra kettle", "finish_reason": FinishReason.LENGTH}
+    samples = [judged(problem, 0, Outcome.NO_CODE, **nonsense) for problem in PROBLEMS]
+    assert [kind for kind, _, _ in kinds(result(samples, temperature=3))] == ["high_temperature", "cut_off"]
+    assert [kind for kind, _, _ in kinds(result(samples, temperature=1.5))] == ["cut_off"]
+    assert kinds(result(all_right(), temperature=3)) == []
