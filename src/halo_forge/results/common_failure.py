@@ -105,6 +105,8 @@ def _first_reason(detail: str) -> str:
 def _advice(line: str, outcome: Outcome) -> str:
     if line.startswith("ModuleNotFoundError"):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
+    if line.startswith(("SyntaxError", "IndentationError")):  # no library or flag helps a script to parse
+        return "read some answers, and see whether --stop or --prompt-style leaves the code incomplete"
     if outcome is Outcome.COMPILE_ERROR:
         return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
     return (

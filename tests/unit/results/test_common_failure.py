@@ -103,3 +103,9 @@ def test_the_skill_of_a_model_is_no_reason() -> None:
     assert found(RUNTIME, several[0], passed=4) is None, "more than a tenth passed"
     assert found(RUNTIME, several[0], passed=3) is not None
     assert found(RUNTIME, several[0], problems=1) is None, "one problem may be too hard"
+
+
+def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
+    failure = found(COMPILE, "SyntaxError: '(' was never closed (solution.py, line 1)")
+    assert failure is not None
+    assert "--stop" in failure.advice
