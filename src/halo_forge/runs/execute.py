@@ -60,8 +60,10 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
         open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids) as opened_judging,
         source.open(),
     ):
-        judging = source.drop_oversized_problems(opened_judging) if isinstance(source, FromModel) else opened_judging
-        learned = source.learned() if isinstance(source, FromModel) else []
+        judging, learned = opened_judging, []
+        if isinstance(source, FromModel):
+            source.skip_failed_set_ups(judging)
+            judging, learned = source.drop_oversized_problems(judging), source.learned()
         outputs = Outputs.declared(spec, source.output, judging.problems.problems)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}

@@ -54,6 +54,7 @@ from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
+from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episode_estimates import with_typical_usage
@@ -189,6 +190,18 @@ class FromModel:
             yield
         finally:
             self._engine.close()
+
+    def skip_failed_set_ups(self, judging: Judging) -> None:
+        """Generate nothing for a problem whose set-up failed. One with stored samples stays, to keep its verdicts."""
+        faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self._judgeable.problems}
+        for problem_id, fault in faults.items():
+            self._listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
+        if faults and not self._spec.fresh:
+            with store_errors(self.output):
+                stored = peek(RunFiles.of(self.output))
+            for problem_id, _ in stored.judged | stored.waiting:
+                faults.pop(problem_id, None)
+        self._set_problems(replace(self._chosen, problems=mark_unjudgeable(self._chosen.problems, faults)))
 
     def drop_oversized_problems(self, judging: Judging, *, dry_run: bool = False) -> Judging:
         """Return `judging` without the long-context problems that do not fit the open model's context."""

@@ -20,6 +20,7 @@ from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore
+from halo_forge.tasks.base import SetUp
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Note, Waiting, ignore
 from halo_forge.types.plan import EnginePlan
@@ -282,3 +283,17 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
     assert check(max_steps=3)["agent"]["max_steps"] == 3
     assert refusal(check, max_steps=1) == other_run("sampling.agent.max_steps: 2 there, 1 now")
     assert "its prompts name the step limit" in refusal(check, max_steps=3, system_prompt="You have 3 steps.")
+
+
+def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as broken:
+        broken.setattr("halo_forge.tasks.registry.Tasks.set_up", lambda *_, **__: SetUp({"b": "no clone"}))
+        result, events = run()
+    assert (events.plan.samples, events.counts()[-1]) == (2, (2, 2, 2))
+    assert (passes(result), result.unscored, result.missing) == ({"a": (2, 2)}, 2, 0)
+    assert "note: the set-up of 'b' failed: no clone" in events.notes
+
+    assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
+    monkeypatch.setattr("halo_forge.tasks.registry.Tasks.set_up", lambda *_, **__: SetUp({"b": "no clone"}))
+    assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
+    assert run(fresh=True)[1].counts()[-1] == (2, 2, 2)
