@@ -17,7 +17,9 @@ from halo_forge.metrics import Metric
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.jsonl import parse_stored
 from halo_forge.results import load_results
+from halo_forge.results.hardware.session import decode_session, encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import instance_ids
@@ -33,7 +35,7 @@ from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import EARLIER_TIMES, differences, different_run, join_differences, read_identity
-from halo_forge.store.lines import decode_line, read_lines, read_samples_file
+from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
@@ -76,14 +78,17 @@ class _ShardResult:
             raise ResultFileError(
                 f"{path} is not complete: {result.total_missing} samples are missing; {_RESUME_ADVICE}"
             )
-        ids = tuple(decode_line(line)["id"] for line in read_lines(files.problems))
+        try:
+            ids = tuple(parse_stored(decode_line(line)).id for line in read_lines(files.problems))
+        except ValueError:
+            raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
         return cls(result, path, files, identity, ids, number, count)
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:
         """Copy this shard's judged samples into the merged run `store`, and if `timed` their times and hardware."""
         scope = Scope(frozenset(self.ids), self.result.setting("samples"))
-        has_hardware = timed and self.result.hardware is not None and self.files.hardware.exists()
-        hardware = [decode_line(line) for line in read_lines(self.files.hardware)] if has_hardware else []
+        sessions = intact_lines(self.files.hardware, lambda line: decode_session(decode_line(line)))
+        hardware = map(encode_session, sessions) if timed and self.result.hardware is not None else ()
         store.add_run(scope.of(read_samples_file(self.files.samples), timed=timed), hardware)
         for number, tries in groupby(tries_of(self.result, self.files), itemgetter(0)):
             if number > 1:  # the first tries were added above

@@ -211,3 +211,14 @@ def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
     result = merged()
     assert (passes(result), result.run, result.missing) == (passes(whole), whole.run, 0)
     assert result.timing.verification_time is not None
+
+
+@pytest.mark.parametrize("line", ["{broken", "{}"])
+def test_a_damaged_line_is_skipped_in_the_hardware_file_and_refused_in_the_problems_file(line: str) -> None:
+    run_shards(hardware_metrics=True)
+    Path("parts/1.hardware.jsonl").write_text(f"{line}\n")
+    assert passes(merged(output="all.json")) == {"a": (2, 2), "b": (2, 1)}
+    assert len(read_lines("all.hardware.jsonl")) == 1
+
+    Path("parts/1.problems.jsonl").write_text(f"{line}\n")
+    assert refusal(merged) == "parts/1.json has a damaged line in 1.problems.jsonl; copy that file again"
