@@ -115,7 +115,7 @@ class FromModel:
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
-        spec = spec.for_problems(chosen.problems.problems)
+        spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_overrides()

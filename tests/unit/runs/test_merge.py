@@ -24,10 +24,12 @@ from support.running import (
     other_run,
     passes,
     plan,
+    problem,
     read_json,
     read_lines,
     refusal,
     run,
+    spec,
     write_answers,
     write_lines,
     write_problems,
@@ -222,3 +224,11 @@ def test_a_damaged_line_is_skipped_in_the_hardware_file_and_refused_in_the_probl
 
     Path("parts/1.problems.jsonl").write_text(f"{line}\n")
     assert refusal(merged) == "parts/1.json has a damaged line in 1.problems.jsonl; copy that file again"
+
+
+def test_all_shards_have_the_token_limit_of_the_whole_set() -> None:
+    solutions = {"a": "ok", "b": "ok\ntrue"}
+    write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in "ab"))
+    write_answers(a=["ok"], b=["ok"])
+    run_shards(samples=1, fim_template="qwen")
+    assert merged().setting("sampling", "max_tokens") == spec().sampling_settings().max_tokens

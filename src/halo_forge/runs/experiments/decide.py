@@ -169,7 +169,7 @@ def _prepare(
     for entry, name in zip(entries, names, strict=True):
         output = folder / f"{name}.json"
         if isinstance(entry, Result):
-            _check_stored_result(entry, spec.for_problems(problems))
+            _check_stored_result(entry, spec.for_problems(problem_set.problems))
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
@@ -180,6 +180,8 @@ def _prepare(
             changes: dict[str, Any] = {"prompt_revision": revision, "output": output}
             if settings.model_name or callable(entry.model):
                 changes["model_name"] = name
+            if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
+                changes["max_tokens"] = entry.for_problems(problem_set.problems).sampling_settings().max_tokens
             run = RunSpec(**entry.given() | changes)
             earlier = _earlier_runs(name, problem_set.name)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))

@@ -369,3 +369,14 @@ def test_a_stored_result_has_to_be_of_these_problems() -> None:
 def test_a_json_file_that_is_no_result_is_refused() -> None:
     write_lines("c.json", [{"kind": "halo-forge comparison"}])
     assert refusal(decided, "c.json", GOOD) == "--model c.json is not the result of a run; give a result, or a model"
+
+
+def test_all_looks_have_the_token_limit_of_the_whole_set(monkeypatch: pytest.MonkeyPatch) -> None:
+    last = max(IDS, key=lambda name: hashlib.sha256(f"0\0{name}".encode()).digest())
+    solutions = dict.fromkeys(IDS, "ok") | {last: "ok\ntrue"}
+    write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in IDS))
+    looks = (Look(7, 1, 0.001), Look(8, 1, 0.04))
+    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
+    decided(BAD, SAME, fim_template="qwen", output="d")
+    assert read_json("d/bad.json")["total"] == 8
+    assert read_json("d/bad.json")["run"]["sampling"]["max_tokens"] == options().sampling_settings().max_tokens
