@@ -30,11 +30,11 @@ def _with_known_fault(problem: Problem) -> Problem:
     return problem if fault is None else replace(problem, fault=fault)
 
 
-def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
-    """Mark problems as unjudgeable (`faults` maps ids to reasons). Raises `DependencyError` if none is left."""
+def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_all: bool = False) -> ProblemSet:
+    """Mark problems as unjudgeable (`faults` maps ids to reasons). If that is all, it may raise `DependencyError`."""
     if not faults:
         return problems
-    if len(faults) == len(problems.problems):
+    if len(faults) == len(problems.problems) and not allow_all:
         raise DependencyError(next(iter(faults.values())))
     marked = (replace(p, fault=faults[p.id]) if p.id in faults else p for p in problems.problems)
     return replace(problems, problems=tuple(marked))

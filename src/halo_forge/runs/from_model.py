@@ -201,7 +201,8 @@ class FromModel:
                 stored = peek(RunFiles.of(self.output))
             for problem_id, _ in stored.judged | stored.waiting:
                 faults.pop(problem_id, None)
-        self._set_problems(replace(self._chosen, problems=mark_unjudgeable(self._chosen.problems, faults)))
+        marked = mark_unjudgeable(self._chosen.problems, faults, allow_all=True)
+        self._set_problems(replace(self._chosen, problems=marked))
 
     def drop_oversized_problems(self, judging: Judging, *, dry_run: bool = False) -> Judging:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
@@ -473,7 +474,7 @@ class FromModel:
         counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
         if self._weight_differences and (counts.to_generate or self._spec.max_tries > 1):
             raise different_run(store.files, list(self._weight_differences))
-        if counts.to_generate or unjudged:
+        if counts.to_generate or unjudged or not self.total:  # merge needs the files even if they are empty
             store.ensure_writable()
         if not self._is_announced:
             self._announce(store, judging, counts)

@@ -21,7 +21,7 @@ from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.identity import with_tiers
 from halo_forge.runs.pipeline import Pipeline
-from halo_forge.runs.spec import JudgingSettings
+from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunStore
 from halo_forge.tasks.function.origins import environment_of
@@ -176,7 +176,8 @@ def open_judging(
         builds_locally = settings.cluster is None
         to_set_up = [problem for problem in problems.problems if answered is None or problem.id in answered]
         set_up = opened.tasks.set_up(to_set_up, listener, builds=builds_locally, dry_run=dry_run)
-        problems = mark_unjudgeable(problems, set_up.faults)
+        is_shard = isinstance(settings, ScoreSettings) and settings.shard is not None and not for_trainer
+        problems = mark_unjudgeable(problems, set_up.faults, allow_all=is_shard)  # merge needs a result of each shard
         versions = {**tools, **set_up.versions}
         judging = Judging(  # `workers` and `local_workers` are equal, unless a cluster is added below
             problems, verifier, context, sandbox, versions, workers, opened.tasks, config, workers, protocol=protocol

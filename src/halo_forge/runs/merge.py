@@ -248,7 +248,7 @@ def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult],
     """Mark the problems without a sample. Their shard is complete, so its machine could not judge them."""
     unsampled = {problem.id for problem in problems.problems} - {problem_id for problem_id, _ in store.judged_keys}
     faults = {name: f"see {shard.path}" for shard in shards for name in unsampled.intersection(shard.ids)}
-    return mark_unjudgeable(problems, faults)
+    return mark_unjudgeable(problems, faults, allow_all=True)
 
 
 def _combined(settings: Sequence[JSONObject]) -> JSONObject:

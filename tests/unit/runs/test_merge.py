@@ -13,7 +13,9 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
 from halo_forge.runs.merge import merge
-from halo_forge.types import Caveat
+from halo_forge.tasks.base import SetUp
+from halo_forge.tasks.registry import Tasks
+from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Finished
 from support.running import (
     NO_CODE,
@@ -232,3 +234,20 @@ def test_all_shards_have_the_token_limit_of_the_whole_set() -> None:
     write_answers(a=["ok"], b=["ok"])
     run_shards(samples=1, fim_template="qwen")
     assert merged().setting("sampling", "max_tokens") == spec().sampling_settings().max_tokens
+
+
+@pytest.mark.parametrize("in_set_up", [False, True])
+def test_a_shard_in_which_no_problem_can_be_judged_is_merged_too(
+    monkeypatch: pytest.MonkeyPatch, in_set_up: bool
+) -> None:
+    def set_up(self: Tasks, problems: list[Problem], *arguments: Any, **options: Any) -> SetUp:
+        return SetUp({item.id: "no clone" for item in problems if item.id == "a"})
+
+    if in_set_up:
+        monkeypatch.setattr(Tasks, "set_up", set_up)
+    else:
+        change_problems(monkeypatch, a={"fault": "no package"})
+    assert plan(shard="1/2").runs[0].samples == 0
+    assert [part.unscored for part in run_shards()] == [2, 0]
+    result = merged()
+    assert (passes(result), result.unscored, result.missing) == ({"b": (2, 1)}, 2, 0)
