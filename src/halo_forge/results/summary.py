@@ -210,7 +210,8 @@ class Summary:
         first_sample_counts = [(1, int(tally.first_passed)) for _, tally in scored]
         pass_rate = mean_pass_at_k(first_sample_counts, 1, groups)
         compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored], groups)
-        bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree])
+        edits = {problem.id: (tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree}
+        bad_edits = mean_rate(list(edits.values()), group_names(problems, edits) if has_groups else None)
         pass_at_k = {k: mean_pass_at_k(counts, k, groups) for k in ks}
         extra_metrics = {metric.name: metric.mean(counts, groups) for metric in metrics}
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import io
 import json
+from dataclasses import replace
 from typing import Any
 
 import jsonschema
@@ -15,8 +16,9 @@ from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.terminal import render
 from halo_forge.results.schema import Result
-from halo_forge.results.summary import summarize
+from halo_forge.results.summary import Summary, summarize
 from halo_forge.store import JudgedSample, Times
+from halo_forge.store.pending import ProblemFacts
 from halo_forge.types import Case, FinishReason, JSONObject, Language, Outcome, Prices, Problem, Sample, Verdict
 
 A, W, C, J = Outcome.ACCEPTED, Outcome.WRONG_ANSWER, Outcome.COMPILE_ERROR, Outcome.JUDGE_ERROR
@@ -207,3 +209,13 @@ def test_what_makes_the_problems_doubtful_stands_below_the_rates() -> None:
     console.print(render(found))
     text = " ".join(console.export_text().split())
     assert text.index("pass@1") < text.index(f"WARNING: {words}") < text.index("outcome")
+
+
+def test_the_interval_of_bad_edits_respects_groups() -> None:
+    problems = [problem(f"p{number}") for number in range(12)]
+    facts = [replace(ProblemFacts.of(p), is_tree=True, group=f"g{number // 3}") for number, p in enumerate(problems)]
+    summary = Summary(facts)
+    for number, item in enumerate(problems):
+        summary.add(item, judged(item.id, 0, Outcome.BAD_EDIT if number < 6 else A))
+    intervals = summary.result([1], RUN, 12).intervals
+    assert intervals.bad_edit_rate == pytest.approx(intervals.pass_rate)  # each is true of two of the four groups
