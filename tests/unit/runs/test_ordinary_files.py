@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -18,8 +19,8 @@ from halo_forge.report.plan_text import brief_lines, full_text
 from halo_forge.runs.identity import problem_hashes
 from halo_forge.runs.merge import merge
 from halo_forge.solvers.prompts import chat_messages, completion_text
-from halo_forge.training.raft.execute import _choose_problems
-from halo_forge.training.spec import RaftSpec
+from halo_forge.training.raft.execute import _checked_problems, _choose_problems
+from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore
 from halo_forge.types.plan import DryRun
@@ -180,3 +181,13 @@ def test_the_verifiers_language_holds_in_a_merge_an_export_and_a_training() -> N
 
     spec = RaftSpec(model="m", prompts="p.jsonl", verifier="bash", dev_share=0)
     assert {problem.language for problem in _choose_problems(spec, ignore).parts.train} == {Language.BASH}
+
+
+def test_a_set_of_also_test_gets_the_verifiers_language(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.training.raft.execute.check_installed", lambda: None)
+    write_problems("abcdef")
+    write_problems("xy", "open.jsonl", language=None)
+    write_problems("z", "stated.jsonl", language="python")
+    spec = FullSpec(model="m", prompts="p.jsonl", verifier="bash", also_test=["open.jsonl", "stated.jsonl"])
+    others = _checked_problems(spec, ignore, threading.Event(), dry_run=True).others
+    assert [other.problems[0].language for other in others.values()] == [Language.BASH, Language.PYTHON]

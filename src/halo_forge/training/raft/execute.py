@@ -173,6 +173,8 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
     others = {}
     for name in map(str, spec.also_test if isinstance(spec, FullSpec) else ()):
         other = load_problems(name)
+        if _same_language(adapted := in_language_of(spec.verifier, other), problems):  # only then is --verifier used
+            other = adapted
         reject_infilling_problems(other.problems, "--also-test")
         settings = spec if _same_language(other, problems) else spec.model_copy(update=FOR_OTHER_LANGUAGE)
         with open_judging(other, settings, listener, cancel, dry_run=check_only) as judging:
