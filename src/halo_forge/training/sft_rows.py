@@ -75,6 +75,8 @@ class Row:
             if "text" in self.unread and (question is None or is_in_text):
                 return {"text": self._take("text")}
 
+        if isinstance(question, str) and any("role" in item for item in as_objects(parse_if_json(question))):  # in CSV
+            question, answer = parse_if_json(question), as_objects(parse_if_json(answer)) or answer
         if as_objects(question) or as_objects(answer):  # TRL's conversational pair
             # Its prompt may have answers too, which are not to be learned.
             earlier = [{**turn, "weight": 0} if isinstance(turn, dict) else turn for turn in _turns("user", question)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import gzip
 import json
 import shutil
@@ -447,3 +448,15 @@ def test_the_longest_text(model_directory: Path) -> None:
         context_length(model_directory)
         == json.loads((model_directory / "config.json").read_text())["max_position_embeddings"]
     )
+
+
+def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path) -> None:
+    def examples(prompt: str, completion: str) -> list[tuple[str, str]]:
+        with (tmp_path / "a.csv").open("w", newline="") as table:
+            csv.writer(table).writerows([("prompt", "completion"), (prompt, completion)])
+        return shown(read(str(tmp_path / "a.csv")))
+
+    question, answer = '[{"role": "user", "content": "q"}]', '[{"role": "assistant", "content": "a"}]'
+    assert examples(question, answer) == examples(question, "a") == [("[u:q]", "a|")]
+    assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
+    assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
