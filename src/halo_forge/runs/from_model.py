@@ -54,6 +54,7 @@ from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
+from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episode_estimates import with_typical_usage
@@ -114,7 +115,7 @@ class FromModel:
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
-        spec = spec.for_problems(chosen.problems.problems)
+        spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_overrides()
@@ -189,6 +190,19 @@ class FromModel:
             yield
         finally:
             self._engine.close()
+
+    def skip_failed_set_ups(self, judging: Judging) -> None:
+        """Generate nothing for a problem whose set-up failed. One with stored samples stays, to keep its verdicts."""
+        faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self._judgeable.problems}
+        for problem_id, fault in faults.items():
+            self._listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
+        if faults and not self._spec.fresh:
+            with store_errors(self.output):
+                stored = peek(RunFiles.of(self.output))
+            for problem_id, _ in stored.judged | stored.waiting:
+                faults.pop(problem_id, None)
+        marked = mark_unjudgeable(self._chosen.problems, faults, allow_all=True)
+        self._set_problems(replace(self._chosen, problems=marked))
 
     def drop_oversized_problems(self, judging: Judging, *, dry_run: bool = False) -> Judging:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
@@ -460,7 +474,7 @@ class FromModel:
         counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
         if self._weight_differences and (counts.to_generate or self._spec.max_tries > 1):
             raise different_run(store.files, list(self._weight_differences))
-        if counts.to_generate or unjudged:
+        if counts.to_generate or unjudged or not self.total:  # merge needs the files even if they are empty
             store.ensure_writable()
         if not self._is_announced:
             self._announce(store, judging, counts)

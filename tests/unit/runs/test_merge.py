@@ -13,7 +13,9 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
 from halo_forge.runs.merge import merge
-from halo_forge.types import Caveat
+from halo_forge.tasks.base import SetUp
+from halo_forge.tasks.registry import Tasks
+from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Finished
 from support.running import (
     NO_CODE,
@@ -24,10 +26,12 @@ from support.running import (
     other_run,
     passes,
     plan,
+    problem,
     read_json,
     read_lines,
     refusal,
     run,
+    spec,
     write_answers,
     write_lines,
     write_problems,
@@ -211,3 +215,39 @@ def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
     result = merged()
     assert (passes(result), result.run, result.missing) == (passes(whole), whole.run, 0)
     assert result.timing.verification_time is not None
+
+
+@pytest.mark.parametrize("line", ["{broken", "{}"])
+def test_a_damaged_line_is_skipped_in_the_hardware_file_and_refused_in_the_problems_file(line: str) -> None:
+    run_shards(hardware_metrics=True)
+    Path("parts/1.hardware.jsonl").write_text(f"{line}\n")
+    assert passes(merged(output="all.json")) == {"a": (2, 2), "b": (2, 1)}
+    assert len(read_lines("all.hardware.jsonl")) == 1
+
+    Path("parts/1.problems.jsonl").write_text(f"{line}\n")
+    assert refusal(merged) == "parts/1.json has a damaged line in 1.problems.jsonl; copy that file again"
+
+
+def test_all_shards_have_the_token_limit_of_the_whole_set() -> None:
+    solutions = {"a": "ok", "b": "ok\ntrue"}
+    write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in "ab"))
+    write_answers(a=["ok"], b=["ok"])
+    run_shards(samples=1, fim_template="qwen")
+    assert merged().setting("sampling", "max_tokens") == spec().sampling_settings().max_tokens
+
+
+@pytest.mark.parametrize("in_set_up", [False, True])
+def test_a_shard_in_which_no_problem_can_be_judged_is_merged_too(
+    monkeypatch: pytest.MonkeyPatch, in_set_up: bool
+) -> None:
+    def set_up(self: Tasks, problems: list[Problem], *arguments: Any, **options: Any) -> SetUp:
+        return SetUp({item.id: "no clone" for item in problems if item.id == "a"})
+
+    if in_set_up:
+        monkeypatch.setattr(Tasks, "set_up", set_up)
+    else:
+        change_problems(monkeypatch, a={"fault": "no package"})
+    assert plan(shard="1/2").runs[0].samples == 0
+    assert [part.unscored for part in run_shards()] == [2, 0]
+    result = merged()
+    assert (passes(result), result.unscored, result.missing) == ({"b": (2, 1)}, 2, 0)
