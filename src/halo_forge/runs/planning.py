@@ -160,8 +160,8 @@ class Workload:
             advice = "raise its max_tokens" if has_own_limit else f"give --max-tokens {suitable_max_tokens(tokens)}"
             yield (
                 f"references longer than the token limit: about {len(too_long)} of {len(references)} ('{longest.id}' "
-                f"has about {tokens:,} tokens, and may take {self.sampling.of(longest).max_tokens:,}); a right answer "
-                f"may be cut off, so {advice}"
+                f"has about {tokens:,} tokens, and the limit is {self.sampling.of(longest).max_tokens:,}); "
+                f"a right answer may be cut off, so {advice}"
             )
 
     def _long_prompt_warnings(self, lengths: Sequence[int], context: int | None) -> Iterator[str]:

@@ -112,7 +112,7 @@ def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
 
 def test_references_above_the_token_limit_get_a_warning() -> None:
     problems = [replace(A, id=f"p{size}", solution="x" * size) for size in (150, 153, 3000)]
-    start = "references longer than the token limit: about 2 of 3 ('p3000' has about 1,000 tokens, and may take"
+    start = "references longer than the token limit: about 2 of 3 ('p3000' has about 1,000 tokens, and the limit is"
     assert plan_of(workload(*problems, B)).warnings == (
         f"{start} 50); a right answer may be cut off, so give --max-tokens 2048",
     )
