@@ -191,7 +191,7 @@ def _why_unusable(problem: Problem, candidate: TrainingCandidate, attempt: int, 
         return None if is_whole else Dropped.CUT_OFF
     if sample.form is SampleForm.PATCH:
         return "a patch without the conversation that led to it"
-    if sample.finish_reason not in (FinishReason.STOP, FinishReason.UNKNOWN):
+    if sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE, FinishReason.UNKNOWN):
         return Dropped.CUT_OFF
     if export_format == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
