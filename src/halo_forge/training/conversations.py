@@ -93,10 +93,17 @@ def encode_conversation(tokenizer: PromptTokenizer, conversation: Conversation) 
 
 def plain_example(tokenizer: PromptTokenizer, prompt: list[int], answer: str) -> Example:
     """The example in which the text `answer` and the end token follow `prompt`."""
+    if has_end_token(tokenizer, answer):
+        answer = answer.rstrip()  # chat templates put a line break after the end token
     ids = tokenizer.encode_continuation(_continue_thinking(tokenizer.think_prefix(prompt), answer))
     while ids and ids[-1] in tokenizer.eos_token_ids:
         ids.pop()  # the data may already contain the end token
     return Example(tuple(prompt), with_end(tokenizer, ids))
+
+
+def has_end_token(tokenizer: PromptTokenizer, text: str) -> bool:
+    """Whether `text` ends with an end token, apart from white space."""
+    return text.rstrip().endswith(tuple(map(tokenizer.token_text, tokenizer.eos_token_ids)))
 
 
 def shows_tools(tokenizer: PromptTokenizer, tools: Sequence[JSONObject], messages: list[JSONObject]) -> bool:

@@ -35,6 +35,7 @@ from halo_forge.training.conversations import (
     Encoded,
     Unlearnable,
     encode_conversation,
+    has_end_token,
     plain_example,
 )
 from halo_forge.training.examples import Example, with_end
@@ -295,7 +296,7 @@ class _Reader:
         first, *rest = self.tokenizer.encode_text(text)
         if rest[:1] == [first] and rest == self.tokenizer.encode_answer(text):
             del rest[0]  # the tokenizer has added BOS to a text that has its own
-        has_end = any(text.rstrip().endswith(self.tokenizer.token_text(end)) for end in self.tokenizer.eos_token_ids)
+        has_end = has_end_token(self.tokenizer, text)
         return Encoded([Example((first,), tuple(rest) if has_end else with_end(self.tokenizer, rest))])
 
     def _conversation(self, record: Record) -> Encoded:

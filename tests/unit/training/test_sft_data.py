@@ -460,3 +460,7 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     assert examples(question, answer) == examples(question, "a") == [("[u:q]", "a|")]
     assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
+
+
+def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str]) -> None:
+    assert shown(read(file({"prompt": "q", "completion": "a|\n"}), BASE)) == [("q", "a|")]
