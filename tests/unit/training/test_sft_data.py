@@ -464,3 +464,9 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
 
 def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str]) -> None:
     assert shown(read(file({"prompt": "q", "completion": "a|\n"}), BASE)) == [("q", "a|")]
+
+
+def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: Callable[..., str]) -> None:
+    row = {"prompt": "Write f.", "response": "def f(): return 1", "tests": "assert f() == 1"}
+    assert as_problem_set(file(row)) is None
+    assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
