@@ -324,7 +324,7 @@ class _Reader:
         answers = _answer_positions(data.messages)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         encoded = encode_conversation(self.tokenizer, conversation)
-        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
+        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions))) if answers else encoded
 
 
 def _answer_positions(messages: list[MessageRecord]) -> list[int]:

@@ -470,3 +470,9 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     row = {"prompt": "Write f.", "response": "def f(): return 1", "tests": "assert f() == 1"}
     assert as_problem_set(file(row)) is None
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
+
+
+def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: Callable[..., str]) -> None:
+    unlearned = {"messages": [TURNS[3], TURNS[4] | {"weight": 0}]}
+    data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
+    assert (len(data.examples), len(data.fingerprints)) == (1, 1)
