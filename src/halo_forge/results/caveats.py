@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence, Sized
 from dataclasses import dataclass, field, replace
+from itertools import islice
 
 from halo_forge.errors import pluralise, quote
 from halo_forge.metrics import mean_pass_at_k
@@ -432,13 +433,17 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     advice = "install it in the environment of --python"
     if "packages" not in run.result.run:  # the run had no --python
         advice = "name an environment that has it with --python ENV"
-    for name, samples in list(run.result.missing_modules.items())[:_MAX_LISTED]:
+    frequent = max(2, answer_faults.MIN_SHARE * run.result.samples.total)
+    modules = run.result.missing_modules
+    to_list = (name for name, samples in modules.items() if samples >= frequent or _is_real_package(name, run.problems))
+    for name in islice(to_list, _MAX_LISTED):
+        samples = modules[name]
         affected = run.symptoms.missing_modules.get(name)
         problems = None if affected is None else len(affected.problems)
         what = f"{pluralise(samples, 'sample')} failed because the module {name} is not installed"
         if _is_real_package(name, run.problems):
             yield Caveat("missing_package", what, advice, problems, samples)
-        elif samples >= max(2, answer_faults.MIN_SHARE * run.result.samples.total):
+        else:
             yield Caveat("missing_package", what, f"unless the model invented it, {advice}", problems, samples)
     for name, unjudged in by_frequency(run.symptoms.missing_for_tests)[:_MAX_LISTED]:
         what = f"{pluralise(len(unjudged.problems), 'problem')} could not be judged because {name} is not installed"

@@ -237,3 +237,10 @@ def test_a_high_temperature_is_named_before_the_token_limit() -> None:
     assert [kind for kind, _, _ in kinds(result(samples, temperature=3))] == ["high_temperature", "cut_off"]
     assert [kind for kind, _, _ in kinds(result(samples, temperature=1.5))] == ["cut_off"]
     assert kinds(result(all_right(), temperature=3)) == []
+
+
+def test_invented_modules_do_not_hide_a_missing_package() -> None:
+    details = [f"ModuleNotFoundError: No module named '{name}'" for name in ("aa", "bb", "cc", "numpy")]
+    failed = [judged(PROBLEMS[0], index, Outcome.RUNTIME_ERROR, detail) for index, detail in enumerate(details, 2)]
+    (caveat,) = result([*all_right(), *failed]).caveats
+    assert "numpy is not installed" in caveat.what
