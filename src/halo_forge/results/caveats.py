@@ -458,18 +458,13 @@ def _is_real_package(name: str, problems: Sequence[Problem]) -> bool:
 
 
 def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
-    counts = run.result.problems or {}
-    csharp_counts = (counts[problem.id] for problem in run.problems if problem.language is Language.CSHARP)
-    uncompiled = [  # samples per problem
-        count.n - count.compiled for count in csharp_counts if count.compiled is not None and count.compiled < count.n
-    ]
-    if uncompiled and run.result.setting("tools", "mcs") is not None:
+    if (affected := run.symptoms.csharp_errors).samples and run.result.setting("tools", "mcs") is not None:
         what = (
-            f"{pluralise(sum(uncompiled), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
-            "functions, swaps by tuples, patterns in a switch)"
+            f"{pluralise(affected.samples, 'C# sample')} did not compile with mcs, which also refuses valid C# 7 "
+            "(local functions, swaps by tuples, patterns in a switch)"
         )
         advice = "put Roslyn's csc on the PATH (conda-forge's mono has it), and judge them again"
-        yield Caveat("old_compiler", what, advice, len(uncompiled), sum(uncompiled))
+        yield _on_samples("old_compiler", affected, what, advice)
 
 
 def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:

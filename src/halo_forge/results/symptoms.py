@@ -70,6 +70,8 @@ class Symptoms:
     """samples whose code the token limit has cut, unless they would never end"""
     no_main: Affected = field(default_factory=Affected)
     """samples that define functions, where a whole program is needed"""
+    csharp_errors: Affected = field(default_factory=Affected)
+    """C# samples that the compiler refused"""
     thinking_opened: Affected = field(default_factory=Affected)
     """samples that close a thinking block without opening one, which means that the chat template opened it"""
     passed_without_thinking: Affected = field(default_factory=Affected)
@@ -149,9 +151,12 @@ class Symptoms:
             return None  # a higher token limit would not help
         if is_code_cut(problem, sample, verdict):
             return self.cut_off
-        is_program = problem.test_style in _WHOLE_PROGRAM_STYLES
-        lacks_main = verdict.outcome is Outcome.COMPILE_ERROR and _NO_MAIN.search(verdict.detail)
-        return self.no_main if is_program and lacks_main else None
+        return self._compile_cause(problem, verdict) if verdict.outcome is Outcome.COMPILE_ERROR else None
+
+    def _compile_cause(self, problem: Problem, verdict: Verdict) -> Affected | None:
+        if problem.test_style in _WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
+            return self.no_main
+        return self.csharp_errors if problem.language is Language.CSHARP else None
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

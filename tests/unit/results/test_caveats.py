@@ -244,3 +244,11 @@ def test_invented_modules_do_not_hide_a_missing_package() -> None:
     failed = [judged(PROBLEMS[0], index, Outcome.RUNTIME_ERROR, detail) for index, detail in enumerate(details, 2)]
     (caveat,) = result([*all_right(), *failed]).caveats
     assert "numpy is not installed" in caveat.what
+
+
+def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
+    problem = replace(PROBLEMS[0], language=Language.CSHARP)
+    no_code = JudgedSample(Sample("p0", 0, "Sorry."), Verdict("p0", 0, Outcome.NO_CODE, False), TIMES)
+    assert (
+        kinds(summarize(ProblemSet("p", "here", (problem,)), [no_code], (1,), RUN | {"tools": {"mcs": "1"}}, 1)) == []
+    )
