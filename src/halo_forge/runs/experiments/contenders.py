@@ -19,7 +19,7 @@ from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, q
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import has_other_revision, revisions_of
-from halo_forge.results.schema import ProblemCount, Result, SampleCount
+from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
 from halo_forge.runs.inputs import id_file
@@ -148,11 +148,13 @@ class StoredResult:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""
         problems = {name: self._drawn_counts(name, samples) for name in ids}
         counts = [(count.n, count.c) for count in problems.values()]
+        groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, ids)))
         return Result(
             total=len(counts),
             solved=sum(passed > 0 for _, passed in counts),
             pass_at_k={1: mean_pass_at_k(counts, 1).value},
             samples=SampleCount(total=sum(n for n, _ in counts), passed=sum(passed for _, passed in counts)),
+            intervals=Intervals(groups=groups),
             caveats=caveats_of(self.whole),
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),

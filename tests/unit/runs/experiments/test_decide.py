@@ -380,3 +380,10 @@ def test_all_looks_have_the_token_limit_of_the_whole_set(monkeypatch: pytest.Mon
     decided(BAD, SAME, fim_template="qwen", output="d")
     assert read_json("d/bad.json")["total"] == 8
     assert read_json("d/bad.json")["run"]["sampling"]["max_tokens"] == options().sampling_settings().max_tokens
+
+
+def test_a_part_of_a_stored_result_keeps_its_groups_for_the_intervals() -> None:
+    problems = {f"p{number}": {"n": 1, "c": 1, "group": "ab"[number % 2]} for number in range(4)}
+    whole = changed(result("x", []), problems=problems, intervals={"groups": 2})
+    ids = ["p0", "p1", "p2"]
+    assert stored(whole).result(ids, 1).groups_of(ids) == ["a", "b", "a"]
