@@ -223,7 +223,8 @@ def _stop_after_code_warning(results: Sequence[Result]) -> Iterator[str]:
 
 def _agent_warning(results: Sequence[Result]) -> Iterator[str]:
     model_runs = [result for result in results if "sampling" in result.run]
-    ways = {result.path: "single answers" if result.agent is None else "an agent" for result in model_runs}
+    # The part of a stored result that `decide` uses has the agent's settings, but no counts of episodes.
+    ways = {r.path: "an agent" if r.agent or r.setting(*_AGENT) else "single answers" for r in model_runs}
     yield from _if_different("WARNING: measured in different ways", ways)
 
 

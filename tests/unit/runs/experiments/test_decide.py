@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from halo_forge.comparison import margin
+from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import EngineError, TooFewProblems
@@ -387,3 +388,8 @@ def test_a_part_of_a_stored_result_keeps_its_groups_for_the_intervals() -> None:
     whole = changed(result("x", []), problems=problems, intervals={"groups": 2})
     ids = ["p0", "p1", "p2"]
     assert stored(whole).result(ids, 1).groups_of(ids) == ["a", "b", "a"]
+
+
+def test_a_part_of_an_agents_result_is_not_taken_for_single_answers() -> None:
+    whole = changed(result("x", [(1, 1)], {"sampling": {"agent": {"max_steps": 5}}}), agent={"episodes": 1})
+    assert list(remarks([stored(whole).result(["p0"], 1), whole])) == []
