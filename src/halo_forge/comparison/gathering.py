@@ -60,7 +60,8 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
     own_numbers, other_numbers = numbers[: len(results)], numbers[len(results) :]
     if all(number is None for number in own_numbers):
         return {}
-    return {file: comparable[file] for file, stage in zip(comparable, other_numbers, strict=True) if stage is not None}
+    stages = zip(comparable, other_numbers, strict=True)
+    return {file: comparable[file] for file, stage in stages if stage not in (None, *own_numbers)}
 
 
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:

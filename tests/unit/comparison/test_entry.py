@@ -236,3 +236,9 @@ def test_the_gpu_counts_for_a_server_on_this_machine(host: str, keys: list[str])
     served = result("a", COUNTS, RUN | {"model": {"source": f"http://{host}:8000/v1"}})
     comparison = side_by_side([changed(served, hardware={"gpu_peak_memory_gb": 3.0, "peak_memory_gb": 1.0})])
     assert [trade_off.resource.key for trade_off in comparison.trade_offs] == keys
+
+
+def test_a_pattern_does_not_get_a_stage_that_it_has_already() -> None:
+    pattern = as_pattern(write("r/cycle_1", "r/sft"))
+    write("r/decide/sft")
+    assert gathered(pattern)[0] == ["sft", "cycle_1"]
