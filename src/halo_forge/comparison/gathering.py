@@ -52,7 +52,17 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
 
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
-    """The results in `files` that are comparable with `results` and are stages of the same training, by file."""
+    """The results in `files` that add a stage of the training to `results`, on any of their benchmarks, by file."""
+    by_benchmark: dict[str, list[Result]] = {}
+    for result in results:
+        by_benchmark.setdefault(str(result.setting("problems", "name")), []).append(result)
+    added: dict[str, Result] = {}
+    for on_one_benchmark in by_benchmark.values():
+        added |= _comparable_stages(on_one_benchmark, files)
+    return added
+
+
+def _comparable_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
     comparable = _comparable_with(results[0], files)
     # `benchmark full` keeps a greedy test of the same stages in a subfolder.
     comparable = {file: other for file, other in comparable.items() if is_greedy(other) == is_greedy(results[0])}

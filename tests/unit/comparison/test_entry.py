@@ -242,3 +242,12 @@ def test_a_pattern_does_not_get_a_stage_that_it_has_already() -> None:
     pattern = as_pattern(write("r/cycle_1", "r/sft"))
     write("r/decide/sft")
     assert gathered(pattern)[0] == ["sft", "cycle_1"]
+
+
+def test_a_pattern_gets_the_other_stages_on_each_of_its_benchmarks() -> None:
+    for benchmark, counts in (("x", COUNTS), ("y", COUNTS * 2)):
+        for folder, stage in (("r", "sft"), ("r/raft", "cycle_1")):
+            settings = {"run.problems": {"name": benchmark}, "run.model.source": stage}
+            write_result(Path(folder, f"{stage}-{benchmark}.json"), counts, **settings)
+    names, _ = gathered(as_pattern(["r/sft-x.json", "r/sft-y.json"]))
+    assert names == ["sft-x", "sft-y", "cycle_1-x", "cycle_1-y"]
