@@ -16,7 +16,7 @@ from halo_forge.errors import ModelError, ResultFileError, quote_path
 from halo_forge.models.directories import has_whole_weights, recorded_origin, step_of
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
-from halo_forge.results.stages import BASE, in_training_order
+from halo_forge.results.stages import BASE
 from halo_forge.runs.experiments.suite import declare_files, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.fields import parse_metrics
@@ -53,12 +53,17 @@ def measure_curve(
     if not any(redo.values()):
         results += _of_deleted_checkpoints(suite, results[-1], listener)
     metrics = parse_metrics(suite.shared.get("metrics"))
-    comparison = side_by_side(in_training_order(results), ks=measured.table.ks, metrics=metrics, force=True)
+    comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)
     failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
     comparison = replace(comparison, remarks=(*failures, *comparison.remarks))
     if page is not None:
         write_comparison_page(page, comparison, listener)
     return comparison, failures
+
+
+def _by_step(results: list[Result]) -> list[Result]:
+    """The base first. This goes by the names of the files, because the base may be a checkpoint of another run."""
+    return sorted(results, key=lambda result: step_of(Path(result.path).with_suffix("")) or 0)
 
 
 def _checkpoints_in(folder: Path) -> list[Path]:
@@ -104,6 +109,6 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, listener: Listener) ->
             if is_of_this_run and result.unfinished is None and not obstacles([latest, result]):
                 kept.append(result)
     if kept:
-        names = ", ".join(result.name for result in in_training_order(kept))
+        names = ", ".join(result.name for result in _by_step(kept))
         listener(Note(f"note: the stored results of deleted checkpoints stay in the table: {names}"))
     return kept

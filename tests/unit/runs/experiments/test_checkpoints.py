@@ -12,7 +12,9 @@ import pytest
 
 from halo_forge.comparison import compare
 from halo_forge.errors import ModelError
-from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve
+from halo_forge.results import load_results
+from halo_forge.results.schema import Result
+from halo_forge.runs.experiments.checkpoints import _by_step, as_suite, measure_curve
 from halo_forge.types.events import Event, Note
 from support.comparing import RUN, write_result
 from support.running import write_problems
@@ -86,3 +88,14 @@ def test_a_curve_grows_and_keeps_deleted_checkpoints(small_directory: Path) -> N
     assert Path("results/out/p/checkpoint-5.json").stat().st_mtime_ns == written_at
     shutil.rmtree("out/checkpoint-5")
     assert measured() == ["checkpoint-5", "checkpoint-10"]
+
+
+def stored(name: str, source: str, samples: int = 1) -> Result:
+    file = write_result(Path("results", f"{name}.json"), [(samples, 1)], **{"run.model.source": source})
+    return load_results([file]).results[0]
+
+
+def test_the_order_of_steps_holds_if_the_base_is_a_checkpoint_too() -> None:
+    base = stored("base", "sft/checkpoint-500")
+    kept, deleted = (stored(name, f"out/{name}") for name in ("checkpoint-20", "checkpoint-10"))
+    assert _by_step([base, kept, deleted]) == [base, deleted, kept]
