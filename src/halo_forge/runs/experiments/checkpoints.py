@@ -51,7 +51,7 @@ def measure_curve(
 
     results = list(measured.results.values())
     if not any(redo.values()):
-        results += _of_deleted_checkpoints(suite, results[-1], listener)
+        results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener)
     metrics = parse_metrics(suite.shared.get("metrics"))
     comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)
     failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
@@ -95,7 +95,7 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
     return finished
 
 
-def _of_deleted_checkpoints(suite: Suite, latest: Result, listener: Listener) -> list[Result]:
+def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener) -> list[Result]:
     """The stored results of this run's checkpoints that the trainer has deleted (``save_total_limit``)."""
     run = Path([*suite.models.values()][-1]["model"]).parent
     kept = []
@@ -106,7 +106,8 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, listener: Listener) ->
             (result,) = load_results([str(file)]).results
             source = Path(str(result.setting("model", "source"))).expanduser()
             is_of_this_run = source.parent.resolve() == run.resolve()
-            if is_of_this_run and result.unfinished is None and not obstacles([latest, result]):
+            has_pass_at_k = all(count.n >= k for count in (result.problems or {}).values())
+            if is_of_this_run and has_pass_at_k and result.unfinished is None and not obstacles([latest, result]):
                 kept.append(result)
     if kept:
         names = ", ".join(result.name for result in _by_step(kept))

@@ -14,7 +14,7 @@ from halo_forge.comparison import compare
 from halo_forge.errors import ModelError
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
-from halo_forge.runs.experiments.checkpoints import _by_step, as_suite, measure_curve
+from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
 from halo_forge.types.events import Event, Note
 from support.comparing import RUN, write_result
 from support.running import write_problems
@@ -99,3 +99,12 @@ def test_the_order_of_steps_holds_if_the_base_is_a_checkpoint_too() -> None:
     base = stored("base", "sft/checkpoint-500")
     kept, deleted = (stored(name, f"out/{name}") for name in ("checkpoint-20", "checkpoint-10"))
     assert _by_step([base, kept, deleted]) == [base, deleted, kept]
+
+
+@pytest.mark.parametrize(("k", "names"), [(1, ["checkpoint-10"]), (5, [])])
+def test_a_deleted_checkpoint_needs_enough_samples_for_k(k: int, names: list[str]) -> None:
+    checkpoint(20)
+    suite = as_suite(Path("out"), None, {"prompts": "demo"}, print)
+    stored("checkpoint-10", "out/checkpoint-10")
+    latest = stored("checkpoint-20", "out/checkpoint-20", samples=5)
+    assert [result.name for result in _of_deleted_checkpoints(suite, latest, k, print)] == names
