@@ -42,8 +42,8 @@ def run_raft(options: RaftOptions) -> None:
     console.print(f"summary  {result.path}", markup=False, soft_wrap=True)
     console.print(f"model    {result.model}", markup=False, soft_wrap=True)
     if str(spec.prompts) == "demo":
-        console.print("next     16 problems check the pipeline, but can't detect a gain below 20 points.")
-        test = ["--model", str(spec.model), "--prompts", "mbcpp:one-example", "--references", "unsolved"]
+        console.print("next     16 problems check the pipeline, but can't detect a gain below 20 pts.")
+        test = ["--model", str(spec.model), "--prompts", "mbcpp:one-example", "--references", "all"]
         command = f"{program()} benchmark full {shlex.join(test)}"
         console.print(f"         For a real test:\n         {command}", markup=False, soft_wrap=True)
 
