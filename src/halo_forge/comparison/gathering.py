@@ -52,7 +52,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
 
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
-    """The results in `files` that add a stage of the training to `results`, on any of their benchmarks, by file."""
+    """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
     by_benchmark: dict[str, list[Result]] = {}
     for result in results:
         by_benchmark.setdefault(str(result.setting("problems", "name")), []).append(result)
@@ -70,8 +70,7 @@ def _comparable_stages(results: Sequence[Result], files: Sequence[str]) -> dict[
     own_numbers, other_numbers = numbers[: len(results)], numbers[len(results) :]
     if all(number is None for number in own_numbers):
         return {}
-    stages = zip(comparable, other_numbers, strict=True)
-    return {file: comparable[file] for file, stage in stages if stage not in (None, *own_numbers)}
+    return {file: comparable[file] for file, stage in zip(comparable, other_numbers, strict=True) if stage is not None}
 
 
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:

@@ -189,8 +189,9 @@ def _about_teacher(teacher: TeacherCost) -> str:
 
 def _chosen_cycle_sentence(run: RaftRun) -> str:
     if run.problems["dev"]:
-        rule = f"which has the best pass@1 on {pluralise(run.problems['dev'], 'dev problem')} (the later one in a tie)"
-        return f"The final model is that of cycle {run.chosen_cycle} of {len(run.cycles)}, {rule}."
+        rule = f"which has the best pass@1 on {pluralise(run.problems['dev'], 'dev problem')}"
+        tie = " (in a tie, the compile rate decides)" if len(run.cycles) > 1 else ""
+        return f"The final model is that of cycle {run.chosen_cycle} of {len(run.cycles)}, {rule}{tie}."
     return f"The final model is that of cycle {run.chosen_cycle}, the last one: there are no dev problems to choose by."
 
 

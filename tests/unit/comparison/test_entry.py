@@ -238,12 +238,6 @@ def test_the_gpu_counts_for_a_server_on_this_machine(host: str, keys: list[str])
     assert [trade_off.resource.key for trade_off in comparison.trade_offs] == keys
 
 
-def test_a_pattern_does_not_get_a_stage_that_it_has_already() -> None:
-    pattern = as_pattern(write("r/cycle_1", "r/sft"))
-    write("r/decide/sft")
-    assert gathered(pattern)[0] == ["sft", "cycle_1"]
-
-
 def test_a_pattern_gets_the_other_stages_on_each_of_its_benchmarks() -> None:
     for benchmark, counts in (("x", COUNTS), ("y", COUNTS * 2)):
         for folder, stage in (("r", "sft"), ("r/raft", "cycle_1")):

@@ -357,7 +357,7 @@ def _run_further_tests(cycles: Cycles, chosen: int) -> None:
 
 
 def choose(cycles: Cycles, up_to: int | None = None) -> int:
-    """The cycle with the best pass@1 on the dev problems (the later one in a tie), or the last if there are none."""
+    """The cycle with the best pass@1 on the dev problems, or the last if there are none."""
     paths, last = cycles.paths, up_to or cycles.plan.cycles
     if not cycles.plan.dev:
         return last
