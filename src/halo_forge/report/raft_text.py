@@ -144,9 +144,12 @@ def warning_lines(run: RaftRun, *, is_brief: bool = False) -> Iterator[CaveatLin
     """
     test_caveats = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
     for title, further in run.further.items():
-        shown = {caveat.kind for _, caveat in test_caveats}
-        if further is not run.greedy:
-            shown = {c.kind for _, c in test_caveats if is_brief and severity_of(c) is not Severity.FAULT}
+        if further is run.greedy:
+            shown = {caveat.kind for _, caveat in test_caveats}
+        elif is_brief:
+            shown = {caveat.kind for _, caveat in test_caveats if severity_of(caveat) is not Severity.FAULT}
+        else:
+            shown = set()
         for name, test in further.tests.items():
             test_caveats += [(f"{name}, {title}", caveat) for caveat in test.caveats if caveat.kind not in shown]
     cycle_caveats = {}

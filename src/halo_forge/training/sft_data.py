@@ -189,7 +189,7 @@ def as_problem_set(name: str) -> ProblemSet | None:
     if first is None or not first.data.keys().isdisjoint({"completion", "messages"}) or not has_tests(first.data):
         return None
     without_answers = {key: value for key, value in first.data.items() if key not in _ANSWER_KEYS}
-    has_answer = without_answers != first.data
+    has_answer = not first.data.keys().isdisjoint(_ANSWER_KEYS)
     try:
         problems = load_problems(name)
     except ProblemFileError:
