@@ -30,8 +30,9 @@ def test_a_run_says_what_stopping_would_have_done_and_compare_notices_the_option
     assert "stop_after_code" in halo(*run, "-o", "whole.json", "--stop-after-code").complaint
     assert "measured with and without --stop-after-code" in halo("benchmark", "compare", "whole.json", "cut.json").out
     exported = halo("data", "export", "cut.json", "--format", "sft", "-o", "sft.jsonl")
-    assert exported.status == 1
-    assert "did not end by itself" in exported.out + exported.err
+    assert exported.status == 0
+    (row,) = halo.lines("sft.jsonl")
+    assert row["messages"][-1] == {"role": "assistant", "content": RIGHT.strip()}
 
 
 def test_the_references_of_long_context_pass_a_guess_fails_and_a_module_is_one_observation(halo: CommandLine) -> None:
