@@ -32,7 +32,7 @@ def test_a_run_says_what_stopping_would_have_done_and_compare_notices_the_option
     exported = halo("data", "export", "cut.json", "--format", "sft", "-o", "sft.jsonl")
     assert exported.status == 0
     (row,) = halo.lines("sft.jsonl")
-    assert row["messages"][-1] == {"role": "assistant", "content": RIGHT.strip()}
+    assert row["messages"][-1] == {"role": "assistant", "content": RIGHT}
 
 
 def test_the_references_of_long_context_pass_a_guess_fails_and_a_module_is_one_observation(halo: CommandLine) -> None:
