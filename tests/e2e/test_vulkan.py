@@ -35,7 +35,7 @@ def vulkan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def run(halo: CommandLine, more_options: str = "") -> str:
-    model.write_gguf(model.random_weights(), halo.directory / "tiny.gguf")
+    model.write_models(model.random_weights(), halo.directory)
     halo.write("prompts.jsonl", {"prompt": "Write a C++ program"})
     words = "benchmark run --model tiny.gguf --prompts prompts.jsonl --verifier gcc --samples 3 --k 1 --max-tokens 4"
     answer = halo(*words.split(), "--output", "r.json", env={"MORE_OPTIONS": more_options})

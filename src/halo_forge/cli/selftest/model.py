@@ -16,6 +16,8 @@ import gguf
 import numpy as np
 from numpy.typing import NDArray
 
+from halo_forge.models.gguf_export.write import write_known_model
+
 Array = NDArray[np.float32]
 Weights = Mapping[str, Array]
 
@@ -111,7 +113,7 @@ def _vocabulary() -> list[str]:
 
 def write_directory(weights: Weights, directory: Path) -> Path:
     """Write the model as transformers does, in bfloat16 like most models."""
-    directory.mkdir()
+    directory.mkdir(exist_ok=True)
     header: dict[str, object] = {"__metadata__": {"format": "pt"}}
     data = b""
     for name, tensor in weights.items():
@@ -123,6 +125,7 @@ def write_directory(weights: Weights, directory: Path) -> Path:
     (directory / "model.safetensors").write_bytes(struct.pack("<Q", len(header_bytes)) + header_bytes + data)
 
     byte_level = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
+    matching = {"single_word": False, "lstrip": False, "rstrip": False, "normalized": False}
     vocabulary = {token: number for number, token in enumerate(_vocabulary())}
     files = {
         "config.json": {
@@ -137,13 +140,14 @@ def write_directory(weights: Weights, directory: Path) -> Path:
             "num_key_value_heads": _KV_HEADS,
             "max_position_embeddings": _CONTEXT_LENGTH,
             "rms_norm_eps": _EPSILON,
+            "rope_theta": _ROPE_BASE,
             "tie_word_embeddings": False,
             "bos_token_id": _EOS,
             "eos_token_id": _EOS,
         },
         "tokenizer.json": {
             "version": "1.0",
-            "added_tokens": [],
+            "added_tokens": [{"id": _EOS, "content": "</s>", "special": True, **matching}],
             "pre_tokenizer": byte_level,
             "decoder": byte_level,
             "model": {"type": "BPE", "vocab": vocabulary, "merges": [["~", "~"]]},
@@ -155,33 +159,6 @@ def write_directory(weights: Weights, directory: Path) -> Path:
     return directory
 
 
-def write_gguf(weights: Weights, file: Path) -> Path:
-    """Write the model for llama.cpp, quantised like most files."""
-    writer = gguf.GGUFWriter(file, "llama")
-    writer.add_context_length(_CONTEXT_LENGTH)
-    writer.add_embedding_length(_HIDDEN_SIZE)
-    writer.add_feed_forward_length(_MLP_SIZE)
-    writer.add_block_count(_LAYERS)
-    writer.add_head_count(_HEADS)
-    writer.add_head_count_kv(_KV_HEADS)
-    writer.add_layer_norm_rms_eps(_EPSILON)
-    writer.add_file_type(gguf.LlamaFileType.MOSTLY_Q8_0)
-    writer.add_tokenizer_model("gpt2")
-    writer.add_tokenizer_pre("gpt-2")
-    writer.add_token_list(_vocabulary())
-    writer.add_token_types([gguf.TokenType.CONTROL if n == _EOS else gguf.TokenType.NORMAL for n in range(_VOCAB_SIZE)])
-    writer.add_token_merges(["~ ~"])
-    writer.add_bos_token_id(_EOS)
-    writer.add_eos_token_id(_EOS)
-    writer.add_add_bos_token(False)
-    names = gguf.get_tensor_name_map(gguf.MODEL_ARCH.LLAMA, _LAYERS)
-    for name, tensor in weights.items():
-        if "q_proj" in name or "k_proj" in name:  # RoPE pairs neighbours in llama.cpp, and halves in transformers
-            tensor = tensor.reshape(-1, 2, _HEAD_DIM // 2, _HIDDEN_SIZE).swapaxes(1, 2).reshape(tensor.shape)
-        kind = gguf.GGMLQuantizationType.Q8_0 if tensor.ndim > 1 else gguf.GGMLQuantizationType.F32
-        writer.add_tensor(str(names.get_name(name, (".weight",))), gguf.quantize(tensor, kind), raw_dtype=kind)
-    writer.write_header_to_file()
-    writer.write_kv_data_to_file()
-    writer.write_tensors_to_file()
-    writer.close()
-    return file
+def write_models(weights: Weights, folder: Path) -> None:
+    """Write the directory ``tiny``, and ``tiny.gguf`` for llama.cpp, which is quantised like most files."""
+    write_known_model(write_directory(weights, folder / "tiny"), folder / "tiny.gguf", "q8_0")

@@ -86,8 +86,7 @@ class SelfTest:
     _used_gpu: bool = False  # in the current check
 
     def __post_init__(self) -> None:
-        model.write_directory(self._weights, self.folder / "tiny")
-        model.write_gguf(self._weights, self.folder / "tiny.gguf")
+        model.write_models(self._weights, self.folder)
 
     def run_check(self, part: str, check: Callable[[], str]) -> Check:
         """Call `check`, which returns a description of what it observed or raises `_CheckFailed`."""
