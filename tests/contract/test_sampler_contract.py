@@ -28,6 +28,7 @@ from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm, SamplingOverrides
 from support.fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
 from support.patience import SOON_S
+from support.scripts import ComputedScript
 
 SETTINGS = SamplingSettings(max_tokens=12, seed=3)
 LONG = replace(SETTINGS, max_tokens=1000, temperature=1.5, top_p=1.0)
@@ -79,7 +80,7 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
     opened: list[Sampler] = []
 
     def scripted(settings: SamplingSettings) -> Sampler:
-        return ScriptedSampler(lambda problem, _, seed: f"{problem.prompt} {seed}", settings, delay_s=0.01)
+        return ComputedScript(lambda problem, _, seed: f"{problem.prompt} {seed}", settings, delay_s=0.01)
 
     def model(kind: str, settings: SamplingSettings) -> Any:
         completes = settings.prompt_style is PromptStyle.COMPLETION

@@ -1,4 +1,4 @@
-"""Engine ``scripted``: answers from a file or a function, for trying a pipeline without a model.
+"""Engine ``scripted``: answers from a file, for trying a pipeline without a model.
 
 A file is JSONL: ``{"problem_id": …, "text": …}``, optionally with ``finish_reason`` and the counts ``n_tokens``,
 ``prompt_tokens`` and ``think_tokens``. The lines of one problem are its samples 0, 1, …. If more samples are requested,
@@ -14,7 +14,7 @@ from __future__ import annotations
 import hashlib
 import json
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -30,30 +30,24 @@ from halo_forge.version import __version__
 PREFIX = "scripted:"
 _TOKEN_COUNT_KEYS = ("n_tokens", "prompt_tokens", "think_tokens")
 
-Script = Callable[[Problem, int, int], str]
-"""Takes the problem, the sample's index and its seed, and returns the answer."""
-
 
 class ScriptedSampler:
     """Yields the answers of a script, one sample at a time."""
 
     def __init__(
         self,
-        script: Script | list[dict[str, Any]],
+        lines: list[dict[str, Any]],
         settings: SamplingSettings,
         *,
         name: str = "scripted",
         sha256: str | None = None,
-        delay_s: float = 0.0,
     ) -> None:
-        """Take the answers from a function, or from the parsed lines of a file."""
+        """Take the answers from the parsed lines of a file."""
         self.info = ModelInfo(name, f"{PREFIX}{name}", "scripted", __version__, sha256)
         self._settings = settings
         self._style = style_of(settings, PromptStyle.CHAT)
-        self._delay_s = delay_s
-        self._script = script if callable(script) else None
         self._lines: dict[tuple[str, int], list[dict[str, Any]]] = {}  # (problem id, try) -> one line per sample
-        for line in [] if callable(script) else script:
+        for line in lines:
             self._lines.setdefault((str(line["problem_id"]), line.get("try", 1)), []).append(line)
 
     @classmethod
@@ -70,8 +64,7 @@ class ScriptedSampler:
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
         for request in requests:
             for index in range(request.first_index, request.first_index + request.count):
-                is_cancelled = cancel.wait(self._delay_s) if self._delay_s else cancel.is_set()
-                if is_cancelled:
+                if cancel.is_set():
                     return
                 yield self._cut_after_code(request.problem, self._sample(request.problem, index))
 
@@ -88,8 +81,6 @@ class ScriptedSampler:
     def _sample(self, problem: Problem, index: int) -> Sample:
         seed = sample_seed(self._settings.seed, problem, index)
         form = sample_form(problem, self._style, self._settings)
-        if self._script is not None:
-            return Sample(problem.id, index, self._script(problem, index, seed), form, FinishReason.STOP, seed=seed)
         current_try = len(problem.history) + 1
         latest_first = ((problem.id, number) for number in range(current_try, 0, -1))
         lines = next((self._lines[key] for key in latest_first if key in self._lines), None)

@@ -12,12 +12,12 @@ import pytest
 
 from halo_forge.errors import Cancelled, EngineError, JudgeError, StoreError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.models.scripted import ScriptedSampler
 from halo_forge.runs.pipeline import Pipeline, generate_missing, missing_requests
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 from support.patience import SOON_S
+from support.scripts import ComputedScript
 
 PROBLEMS = tuple(Problem(f"p{n}", "say it", Language.PYTHON) for n in range(5))
 TIMES = Times(generation_started_at=1.0, generated_at=2.0)
@@ -61,12 +61,12 @@ class Silent:
         self.judgements += 1
 
 
-def texts(*answers: str) -> ScriptedSampler:
+def texts(*answers: str) -> ComputedScript:
     """A sampler whose sample i of every problem is ``answers[i]``."""
-    return ScriptedSampler(lambda problem, index, seed: answers[index % len(answers)], SamplingSettings())
+    return ComputedScript(lambda problem, index, seed: answers[index % len(answers)], SamplingSettings())
 
 
-def run(store: RunStore, sampler: ScriptedSampler, verifier: Judge, samples: int, cancel: threading.Event) -> Silent:
+def run(store: RunStore, sampler: ComputedScript, verifier: Judge, samples: int, cancel: threading.Event) -> Silent:
     heard = Silent()
     pipeline = Pipeline(verifier, BY_ID, store, heard, 3, cancel)
     pipeline.run(store.waiting(), lambda: generate_missing(sampler, PROBLEMS, samples, store, cancel))
@@ -113,7 +113,7 @@ def test_what_was_generated_is_judged_when_the_engine_fails(store: RunStore) -> 
 
     verifier = Judge(delay_s=0.02)
     with pytest.raises(EngineError, match="out of memory"):
-        run(store, ScriptedSampler(script, SamplingSettings()), verifier, 2, threading.Event())
+        run(store, ComputedScript(script, SamplingSettings()), verifier, 2, threading.Event())
     assert sorted(verifier.seen) == [(f"p{n}", i) for n in range(3) for i in range(2)]
     assert len(store.judged_keys) == 6
 
@@ -136,7 +136,7 @@ def test_a_failure_of_the_engine_does_not_hide_a_later_one_of_judging(store: Run
 
 def test_stopping_keeps_what_is_done_and_goes_on_later(tmp_path: Path) -> None:
     cancel = threading.Event()
-    sampler = ScriptedSampler(lambda p, i, s: "right", SamplingSettings(), delay_s=0.01)
+    sampler = ComputedScript(lambda p, i, s: "right", SamplingSettings(), delay_s=0.01)
     judge = Judge(delay_s=0.05)
 
     def stop_soon() -> None:
