@@ -14,7 +14,7 @@ import pytest
 from halo_forge.models import registry
 from halo_forge.models.base import Placement, SamplingSettings, capabilities
 from halo_forge.models.gguf import read_header
-from halo_forge.models.llamacpp import LlamaCppEngine, library, program
+from halo_forge.models.llamacpp import LlamaCppEngine, kv_cache, library, program
 from halo_forge.models.llamacpp.build import Gpu
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
@@ -59,7 +59,7 @@ def test_llama_cpp_starts_with_the_settings_for_a_gpu(
 def test_our_own_llama_cpp_gets_as_many_layers_as_fit(
     share: float, layers: int, small_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cache = LlamaOptions().cache_bytes(8, read_header(small_file), on_gpu=True)
+    cache = kv_cache.slot_bytes(read_header(small_file), 8, LlamaOptions(), on_gpu=True)
     needed, reserve = small_file.stat().st_size + cache, 3 * GIBIBYTE // 2
     monkeypatch.setattr(library, "gpus", lambda: [Gpu("CUDA0", reserve + int(share * needed))])
     with closing(library.build().load(small_file, 8, 1, LlamaOptions(), threading.Event())) as model:

@@ -9,6 +9,7 @@ import pytest
 from gguf import GGUFWriter
 
 from halo_forge.models.gguf import GGUFHeader, read_header
+from halo_forge.models.llamacpp import kv_cache
 from halo_forge.models.llamacpp.library import parameters
 from halo_forge.models.llamacpp.options import LlamaOptions
 
@@ -42,7 +43,7 @@ LATENT = {"attention.head_count_kv": 1, "attention.key_length": 96, "attention.k
 def test_two_slots_take_what_llama_cpp_allocates(
     architecture: str, settings: dict[str, Any], on_gpu: bool, mib: float, tmp_path: Path
 ) -> None:
-    slot_bytes = LlamaOptions().cache_bytes(8000, header_of(architecture, settings, tmp_path), on_gpu=on_gpu)
+    slot_bytes = kv_cache.slot_bytes(header_of(architecture, settings, tmp_path), 8000, LlamaOptions(), on_gpu=on_gpu)
     assert round(2 * slot_bytes / 2**20, 2) == mib
 
 
@@ -50,7 +51,7 @@ def test_two_slots_take_what_llama_cpp_allocates(
 def test_llama_cpp_keeps_two_copies_of_each_window(architecture: str, windows: int, tmp_path: Path) -> None:
     window_bytes = 1024 * (2 * 64 + 2 * 64) * 2  # tokens, keys and values of two heads, float16
     header = header_of(architecture, WINDOW, tmp_path)
-    assert LlamaOptions().checkpoint_bytes(8000, header) == 2 * windows * window_bytes
+    assert kv_cache.checkpoint_bytes(header, 8000, LlamaOptions()) == 2 * windows * window_bytes
     assert parameters(tmp_path / "header.gguf", 8000, 1, on_gpu=False).n_ctx_checkpoints == 2
 
 

@@ -55,7 +55,7 @@ from halo_forge.models.base import (
     split_requests,
 )
 from halo_forge.models.gguf import file_size, read_header, sha256_of
-from halo_forge.models.llamacpp import library
+from halo_forge.models.llamacpp import kv_cache, library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompt_cache import CachedPrefix, PromptCache, Snapshot
@@ -117,8 +117,8 @@ class LlamaCppEngine:
         # No unified cache for conversations or a fixed context: long sequences slow all slots, and none has a limit.
         if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
             self._options = replace(options, kv_unified=True)
-        slot_bytes = self._options.cache_bytes(self._context, header, on_gpu=bool(gpus))
-        checkpoint_bytes = self._options.checkpoint_bytes(self._context, header)
+        slot_bytes = kv_cache.slot_bytes(header, self._context, self._options, on_gpu=bool(gpus))
+        checkpoint_bytes = kv_cache.checkpoint_bytes(header, self._context, self._options)
         self._slots = options.slots or _choose_slot_count(slot_bytes, checkpoint_bytes, file_size(path), gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
         self._style = self._prompts.choice.style

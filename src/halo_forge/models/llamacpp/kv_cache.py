@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 
 from halo_forge.models.gguf import GGUFHeader
+from halo_forge.models.llamacpp.options import CACHE_BYTES, UBATCH, LlamaOptions
 
 # To go back in a prompt, llama.cpp keeps copies of a slot's windows and recurrent states in main memory, by default 32.
 # A conversation only goes back to the end of its last prompt, where llama.cpp makes two.
@@ -21,13 +22,11 @@ _STATE_BYTES = 4  # a recurrent state is always float32
 _FULL_ATTENTION_EVERY = {"gemma2": 2, "gemma3": 6, "gemma3n": 5, "gpt-oss": 2, "cohere2": 4, "olmo2": 4}
 
 
-def slot_bytes(header: GGUFHeader, context: int, *, number_bytes: float, batch: int, flash_attention: bool) -> int:
-    """The size of the KV cache and the recurrent states for one slot of `context` tokens.
+def slot_bytes(header: GGUFHeader, context: int, options: LlamaOptions, *, on_gpu: bool) -> int:
+    """The size of the KV cache and the recurrent states for one slot of `context` tokens."""
+    number_bytes, batch = CACHE_BYTES[options.cache_type or "f16"], options.ubatch_size or UBATCH
+    flash_attention = on_gpu if options.flash_attention is None else options.flash_attention
 
-    Args:
-        number_bytes: the size of one element of the KV cache.
-        batch: how many tokens are computed at once.
-    """
     layers = [_Layer(header, index) for index in range(header.layers - 1)]
     # Without flash attention, llama.cpp gives every layer room for the widest values of any layer.
     min_value_width = 0 if flash_attention else max((layer.width("value") for layer in layers), default=0)
@@ -44,8 +43,9 @@ def slot_bytes(header: GGUFHeader, context: int, *, number_bytes: float, batch: 
     return int(total)
 
 
-def checkpoint_bytes(header: GGUFHeader, context: int, *, number_bytes: float) -> int:
+def checkpoint_bytes(header: GGUFHeader, context: int, options: LlamaOptions) -> int:
     """The main memory for the context checkpoints of one slot; 0 if all layers have full attention."""
+    number_bytes = CACHE_BYTES[options.cache_type or "f16"]
     total = 0.0
     for layer in (_Layer(header, index) for index in range(header.layers - 1)):
         if layer.is_recurrent:

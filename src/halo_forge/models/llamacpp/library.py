@@ -32,7 +32,7 @@ from halo_forge.models.llamacpp.build import (
     usable_gpu_bytes,
     used_gpus,
 )
-from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS
+from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS, slot_bytes
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -180,7 +180,7 @@ def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, d
 
     if options.gpu_layers is not None:
         return load(options.gpu_layers)
-    needed_bytes = weight_bytes + slots * options.cache_bytes(context, header, on_gpu=True)
+    needed_bytes = weight_bytes + slots * slot_bytes(header, context, options, on_gpu=True)
     max_layers = header.layers * gpu_bytes // needed_bytes
     if max_layers < header.layers and weight_bytes <= gpu_bytes:  # only the cache seems not to fit, so try anyway
         with suppress(ModelError):  # the estimate of the cache is too high for layers of an unknown kind

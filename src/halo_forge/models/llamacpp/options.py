@@ -10,8 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, did_you_mean, quote
-from halo_forge.models.gguf import GGUFHeader
-from halo_forge.models.llamacpp.kv_cache import checkpoint_bytes, slot_bytes
 
 CACHE_BYTES = {
     "f32": 4.0,
@@ -33,7 +31,7 @@ _INTEGER_RANGES = {
     "slots": (1, 256),
     "ubatch_size": (1, 2048),
 }
-_UBATCH = 512  # llama.cpp's own default
+UBATCH = 512  # llama.cpp's own default
 _BOOLEANS = {"on": True, "true": True, "off": False, "false": False}
 _OPTION_ALIASES = {
     "ctx_size": "context",
@@ -102,21 +100,7 @@ class LlamaOptions:
 
         Small batches can make prefill ten times as slow, and without flash attention a long prompt needs gigabytes.
         """
-        return replace(self, flash_attention=self.flash_attention is not False, ubatch_size=self.ubatch_size or _UBATCH)
-
-    def cache_bytes(self, context: int, header: GGUFHeader, *, on_gpu: bool = False) -> int:
-        """The size of the KV cache of one slot with `context` tokens."""
-        return slot_bytes(
-            header,
-            context,
-            number_bytes=CACHE_BYTES[self.cache_type or "f16"],
-            batch=self.ubatch_size or _UBATCH,
-            flash_attention=on_gpu if self.flash_attention is None else self.flash_attention,
-        )
-
-    def checkpoint_bytes(self, context: int, header: GGUFHeader) -> int:
-        """The main memory that one slot needs besides its KV cache."""
-        return checkpoint_bytes(header, context, number_bytes=CACHE_BYTES[self.cache_type or "f16"])
+        return replace(self, flash_attention=self.flash_attention is not False, ubatch_size=self.ubatch_size or UBATCH)
 
     @property
     def template(self) -> str | None:
