@@ -11,7 +11,7 @@ from halo_forge._util.privacy import without_home
 from halo_forge.cli.terminal import err, note, out, print_document, program, suggest
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
-from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
+from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats
 from halo_forge.report.caveat_text import named_caveat_lines
 from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
@@ -121,7 +121,7 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
         if not console.is_terminal:
             console.width = _UNLIMITED_WIDTH  # a pipe or a file has no width
         if isinstance(comparison, Leaderboard):
-            table = leaderboard_terminal.render(comparison, console)
+            table = comparison_terminal.render_leaderboard(comparison, console)
         else:
             table = comparison_terminal.render(comparison, console)
         console.print(table, soft_wrap=not console.is_terminal, crop=False)

@@ -1,4 +1,4 @@
-"""Shows a `Comparison` at a terminal: first the verdict, then the table and the details."""
+"""Shows a `Comparison` or a `Leaderboard` at a terminal: first the verdict, then the table and the details."""
 
 from __future__ import annotations
 
@@ -31,6 +31,7 @@ from halo_forge.report.comparison_text import (
 )
 from halo_forge.report.comparison_text import Table as CellTable
 from halo_forge.report.gate_text import WORST_FIRST, gate_lines
+from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.report.numbers import format_points
 from halo_forge.report.resource_text import differs_clearly, resource_legend, resource_table
 from halo_forge.report.terminal import number_table
@@ -58,6 +59,20 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
         [_category_table(comparison)] if comparison.categories and shows_details else [],
         _warnings(comparison),
         [] if shows_details else [Text("--verbose shows all details. The JSON output has all pairs.", "dim")],
+    )
+
+
+def render_leaderboard(board: Leaderboard, console: Console) -> RenderableType:
+    """The output for a leaderboard, top to bottom. The width of `console` decides whether a table has to be split."""
+    main_table, *other_tables = score_tables(board)
+    forced = [Text.assemble(("FORCED, not comparable: ", "bold red"), line) for line in board.forced]
+    return paragraphs(
+        gate_texts(board) or [Text(board.headline, "bold")],
+        [*fitted_tables(main_table, console), *(Text(line, "dim") for line in legend(board))],
+        *(fitted_tables(table, console) for table in other_tables),
+        compared_lines(board),
+        resource_lines(board, console),
+        [*forced, *map(remark_line, board.remarks)],
     )
 
 
