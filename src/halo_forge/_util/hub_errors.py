@@ -1,13 +1,20 @@
-"""Turns the exceptions of the Hugging Face hub client into one-line messages, for models and data sets alike."""
+"""Tells the user about failed downloads from the Hugging Face hub in one line, for models and data sets alike."""
 
 from __future__ import annotations
 
 import contextlib
 import errno
+import functools
+import logging
 from collections.abc import Iterator
+from pathlib import Path
 
+from halo_forge._util.text import format_bytes
 from halo_forge.errors import UserError, first_line
 
+_log = logging.getLogger(__name__)
+
+_LEFTOVER_GLOB = "*.*.incomplete"  # older clients use no random part, and resume their files
 _DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 # Exception class names, because versions of the hub's client use different HTTP libraries.
 _CONNECTION_ERROR_NAMES = ("ConnectError", "ConnectTimeout", "OfflineModeIsEnabled")
@@ -60,3 +67,26 @@ def _explanation(what: str, exc: Exception, instead: str) -> str:
     if isinstance(exc, OSError) and exc.errno is not None:  # a disk error; the client's own have no errno
         return f"{what} cannot be stored: {exc.strerror}; make room, or set HF_HOME"
     return f"{what} was not downloaded completely ({first_line(exc)}); repeat the command, which keeps finished files"
+
+
+def warn_about_partial_downloads(repository: str, kind: str = "model") -> None:
+    """Warn once if killed downloads have left partial files. `kind` is ``model`` or ``dataset``.
+
+    The hub's client gives each download a file with a random name, which it never reads again. Nothing is deleted here,
+    because the cache is shared, and another program may still be writing the file.
+    """
+    from huggingface_hub.constants import HF_HUB_CACHE
+
+    folder = Path(HF_HUB_CACHE, f"{kind}s--{repository.replace('/', '--')}", "blobs")
+    with contextlib.suppress(OSError):  # a running download may rename its file at any moment
+        if size := sum(file.stat().st_size for file in folder.glob(_LEFTOVER_GLOB)):
+            _warn_once(folder, format_bytes(size))
+
+
+@functools.cache
+def _warn_once(folder: Path, size: str) -> None:
+    _log.warning(
+        "unfinished downloads take %s, and cannot be resumed; unless one is still running, delete %s",
+        size,
+        folder / _LEFTOVER_GLOB,
+    )

@@ -8,8 +8,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from halo_forge._util.hub_errors import hub_errors
-from halo_forge._util.hub_leftovers import warn_about_partial_downloads
+from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge.errors import Cancelled, ModelError
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 

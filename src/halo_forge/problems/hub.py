@@ -20,8 +20,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import cached_directory, free_bytes
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
-from halo_forge._util.hub_errors import hub_errors
-from halo_forge._util.hub_leftovers import warn_about_partial_downloads
+from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.hub_layout import Layout
