@@ -7,7 +7,11 @@ has to be uninstalled first.
 
 from __future__ import annotations
 
+import os
+import shutil
+import sysconfig
 from collections.abc import Callable, Iterable
+from pathlib import Path
 
 from halo_forge.errors import ModelError, pip_command, pip_install
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, runs_on_this_cpu
@@ -91,6 +95,18 @@ def install_xllamacpp(gpu: MachineGpu) -> str:
     has_cuda = gpu.cuda is not None and gpu.cuda >= (12, 8)
     index = f"{_XLLAMACPP_INDEX}/{'cu128' if has_cuda else 'vulkan'}"
     return pip_install("--force-reinstall", "--no-deps", "--index-url", index, "xllamacpp")
+
+
+def triton_advice() -> str | None:
+    """What to install so that Triton can compile its C module at first use, if anything. Torch, TRL and vLLM use it."""
+    missing = {}  # what is missing -> its apt package
+    if not any(shutil.which(name) for name in (os.environ.get("CC", "gcc"), "gcc", "clang")):
+        missing["a C compiler"] = "gcc"
+    if not Path(sysconfig.get_path("include"), "Python.h").exists():
+        missing["Python.h"] = f"python{sysconfig.get_python_version()}-dev"
+    if not missing:
+        return None
+    return f"on a GPU, Triton needs {' and '.join(missing)} (apt install {' '.join(missing.values())})"
 
 
 def unused_gpu_warning(sampler: Engine | Sampler, is_usable: Callable[[], bool]) -> str | None:

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.models import triton
 from halo_forge.models.gguf import file_size, sha256_of
+from halo_forge.models.gpu_advice import triton_advice
 from halo_forge.models.llamacpp import program
 from halo_forge.models.llamacpp.build import used_gpus
 from halo_forge.models.vllm.process import options_for_retry
@@ -59,12 +59,12 @@ def test_a_config_file_of_llama_cpp_leaves_a_trace(tmp_path: Path, monkeypatch: 
 
 def test_what_triton_lacks_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sysconfig, "get_path", lambda _: str(tmp_path))
-    assert "Triton needs Python.h (apt install python3." in str(triton.advice())
+    assert "Triton needs Python.h (apt install python3." in str(triton_advice())
     (tmp_path / "Python.h").touch()
-    assert triton.advice() is None
+    assert triton_advice() is None
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.delenv("CC", raising=False)
-    assert "a C compiler" in str(triton.advice())
+    assert "a C compiler" in str(triton_advice())
 
 
 def test_a_hybrid_model_gets_fewer_sequences_than_vllm_has_blocks() -> None:

@@ -24,10 +24,10 @@ import transformers
 from transformers.quantizers import AutoQuantizationConfig
 
 from halo_forge.errors import ModelError, first_line, pip_install
-from halo_forge.models import triton
 from halo_forge.models.base import Placement, SamplingSettings
 from halo_forge.models.directories import Checkpoint, has_vocabulary, weight_bytes, weight_files
 from halo_forge.models.gpu import STRIX_HALO, machine_gpu
+from halo_forge.models.gpu_advice import triton_advice
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers import adapters
 
@@ -140,7 +140,7 @@ def choose_device() -> str:
     """``cuda`` if there is a GPU, or else ``cpu``. Torch uses the name ``cuda`` for ROCm too."""
     if not torch.cuda.is_available():
         return "cpu"
-    if (advice := triton.advice()) is not None:
+    if (advice := triton_advice()) is not None:
         logging.getLogger(__name__).warning("the model may fail to run: %s", advice)
     if (gpu := machine_gpu()) is not None and gpu.target == STRIX_HALO:
         # Up to torch 2.9, attention would otherwise need memory quadratic in the sequence length.

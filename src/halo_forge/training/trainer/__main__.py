@@ -16,8 +16,8 @@ import warnings
 from pathlib import Path
 
 from halo_forge.errors import HaloForgeError, TrainingError, first_line
-from halo_forge.models import triton
 from halo_forge.models.base import gc_paused
+from halo_forge.models.gpu_advice import triton_advice
 from halo_forge.training.job import Diverged, Job, check_figures, check_losses, prepare_environment
 
 prepare_environment(os.environ)
@@ -48,7 +48,7 @@ def main(path: str) -> int:
         report_progress(out_of_memory=True)
         raise
     except Exception as error:  # may come from any of four libraries
-        advice = triton.advice() if torch.cuda.is_available() else None
+        advice = triton_advice() if torch.cuda.is_available() else None
         why = f"{type(error).__name__}: {first_line(error)}"
         report_progress(failed=f"training failed: {why}" + ("" if advice is None else f"; {advice}"))
         raise
