@@ -20,6 +20,7 @@ from itertools import filterfalse
 from pathlib import PurePosixPath
 from typing import Annotated, TypeVar
 
+import msgspec
 from pydantic import AliasChoices, BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source
@@ -419,17 +420,8 @@ def to_stored(problem: Problem) -> JSONObject:
 def parse_stored(fields: JSONObject) -> StoredProblem:
     """The inverse of `to_stored`. Raises ValueError if the object has a different structure."""
     try:
-        texts: JSONObject = {name: _as_str(fields[name]) for name in ("id", "prompt", "language")}
-        for name in ("category", "difficulty", "tests", "original", "reference"):
-            if fields.get(name) is not None:
-                texts[name] = _as_str(fields[name])
-        for name in ("reference_files", "tests_to_fix"):
-            texts[name] = tuple(map(_as_str, fields.get(name, ())))
-        cases = tuple(
-            Case(_as_str(case["stdin"]), _as_str(case["expected_output"])) for case in fields.get("cases", ())
-        )
-        return StoredProblem(**texts, cases=cases, cases_left_out=int(fields.get("cases_left_out", 0)))
-    except (KeyError, TypeError, AttributeError) as error:
+        return msgspec.convert(fields, StoredProblem)
+    except msgspec.ValidationError as error:
         raise ValueError(f"not a problem of a run: {error}") from error
 
 
@@ -445,9 +437,3 @@ def _first_cases(problem: Problem) -> Iterator[JSONObject]:
         if chars_left < 0:
             return
         yield shown
-
-
-def _as_str(value: object) -> str:
-    if not isinstance(value, str):
-        raise TypeError(f"{type(value).__name__} instead of a text")
-    return value
