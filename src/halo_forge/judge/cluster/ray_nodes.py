@@ -15,7 +15,7 @@ import random
 import signal
 import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -90,18 +90,18 @@ class RayCluster:
 
     def __init__(self, job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation) -> None:
         """Machines whose installation differs from `local_installation` are left out."""
-        self._job = job
-        self._problems = ray.put(problems)  # sent to each machine once
-        self._local_installation = local_installation
-        self._in_use: set[_CpuGroup] = set()
+        self.job = job
+        self.problems = ray.put(problems)  # sent to each machine once
+        self.local_installation = local_installation
+        self.in_use: set[_CpuGroup] = set()
 
     def new_judges(self) -> Iterator[RayJudge]:
         groups = list(_cpu_groups())
         random.shuffle(groups)  # other runs may use the same cluster, and would all start with the first CPUs
         for group in groups:
-            if group not in self._in_use:
-                self._in_use.add(group)
-                yield RayJudge(group, self._job, self._problems, self._local_installation, self._in_use.discard)
+            if group not in self.in_use:
+                self.in_use.add(group)
+                yield RayJudge(group, self)
 
     def description(self) -> JSONObject:
         return {"ray": ray.__version__}
@@ -110,23 +110,15 @@ class RayCluster:
 class RayJudge:
     """A `NodeJudge` on one node of the cluster. A run uses it through `halo_forge.judge.cluster.ray_process`."""
 
-    def __init__(
-        self,
-        group: _CpuGroup,
-        job: NodeJob,
-        problems: ray.ObjectRef,
-        local_installation: Installation,
-        release: Callable[[_CpuGroup], None],
-    ) -> None:
+    def __init__(self, group: _CpuGroup, cluster: RayCluster) -> None:
         self._group = group
-        self._release = release
+        self._cluster = cluster
         self.machine = group.machine
         self.cpus = group.cpus
-        self._open_arguments = (job, problems, group.cpus)
-        self._local_installation = local_installation
+        self._open_arguments = (cluster.job, cluster.problems, group.cpus)
         max_commands = (COMMANDS_PER_CPU + IDLE_COMMANDS_PER_CPU) * group.cpus
         options = {
-            "num_cpus": group.cpus if job.reserves_cpus else 0,
+            "num_cpus": group.cpus if cluster.job.reserves_cpus else 0,
             "max_concurrency": BATCHES_IN_FLIGHT + max_commands + _SPARE_CALLS,
             "scheduling_strategy": NodeAffinitySchedulingStrategy(group.node, soft=False),
             # Ray would kill the sandbox's guard process, and then nothing would kill the judge's other descendants.
@@ -148,7 +140,7 @@ class RayJudge:
             raise CpusBusy from error
         except RayError as error:
             raise JudgeLost(_last_line(error)) from error
-        if (difference := self._local_installation.difference(installation)) is not None:
+        if (difference := self._cluster.local_installation.difference(installation)) is not None:
             ray.kill(self._actor)
             raise ToolchainError(difference)
         return str(tier), capacity
@@ -183,7 +175,7 @@ class RayJudge:
         if ray.is_initialized():
             with suppress(RayError):
                 ray.kill(self._actor)
-        self._release(self._group)
+        self._cluster.in_use.discard(self._group)
 
 
 def reports() -> Iterator[tuple[str, int, NodeReport | str]]:

@@ -20,7 +20,7 @@ from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.judge.cluster.node import Installation, NodeJob
 from halo_forge.problems.wire import to_wire
 from halo_forge.tasks.registry import kind_of
-from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
+from halo_forge.types import JSONObject, Limits, Outcome, Problem, SampleKey, Verdict
 from halo_forge.verifiers.registry import AUTO
 
 _CONNECT_TIMEOUT_S = 10.0
@@ -49,17 +49,15 @@ class ServerCluster:
         sendable_limits = replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb)  # the rest are defaults
         if sendable_limits != limits:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
-        self._problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
-        self._languages = job.languages
-        self._local_installation = local_installation
-        self._unused_addresses = set(addresses)
+        self.problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
+        self.languages = job.languages
+        self.local_installation = local_installation
+        self.unused_addresses = set(addresses)  # a closed judge adds its address again, to be reconnected
 
     def new_judges(self) -> Iterator[ServerJudge]:
-        for address in tuple(self._unused_addresses):
-            self._unused_addresses.discard(address)
-            yield ServerJudge(
-                address, self._languages, self._problems, self._local_installation, self._unused_addresses
-            )
+        for address in tuple(self.unused_addresses):
+            self.unused_addresses.discard(address)
+            yield ServerJudge(address, self)
 
     def description(self) -> JSONObject:
         return {}
@@ -68,21 +66,11 @@ class ServerCluster:
 class ServerJudge:
     """One ``halo-forge serve`` server, used as a `halo_forge.judge.cluster.dispatch.RemoteJudge`."""
 
-    def __init__(
-        self,
-        address: str,
-        languages: frozenset[Language],
-        problems: Mapping[str, Problem],
-        local_installation: Installation,
-        unused_addresses: set[str],
-    ) -> None:
+    def __init__(self, address: str, cluster: ServerCluster) -> None:
         self.machine = urlsplit(address).netloc.rpartition("@")[2]  # without a password
         self.cpus = 1  # a placeholder until `open` asks the server
         self._address = address
-        self._languages = languages
-        self._problems = problems
-        self._local_installation = local_installation
-        self._unused_addresses = unused_addresses  # shared with the `ServerCluster`, which reconnects to these
+        self._cluster = cluster
         token = os.environ.get("HALO_FORGE_TOKEN")
         self._client = httpx.Client(
             base_url=address,
@@ -93,11 +81,12 @@ class ServerJudge:
 
     def open(self) -> str:
         """Check that the server can judge this run, and return the tier of its sandbox."""
-        response = self._post("/tools", {"languages": sorted(self._languages)})
+        response = self._post("/tools", {"languages": sorted(self._cluster.languages)})
         if response.is_error:
             raise self._close_with_error(f"it refuses: {response.text}")
         server = response.json()
-        if (difference := self._local_installation.difference(Installation(**server["installation"]))) is not None:
+        difference = self._cluster.local_installation.difference(Installation(**server["installation"]))
+        if difference is not None:
             raise self._close_with_error(difference)
         if (option := _unsupported_option(server["settings"])) is not None:
             raise self._close_with_error(f"it was started with {option}")
@@ -110,7 +99,7 @@ class ServerJudge:
         for answer in answers:
             groups.setdefault((answer.sample.problem_id, answer.history), []).append(answer)
         for group in groups.values():
-            problem, samples = group[0].problem(self._problems), [answer.sample for answer in group]
+            problem, samples = group[0].problem(self._cluster.problems), [answer.sample for answer in group]
             texts = [{"text": sample.text, "form": sample.form} for sample in samples]
             response = self._post("/verdicts", {**to_wire(problem), "answers": texts})
             if response.is_error:
@@ -133,7 +122,7 @@ class ServerJudge:
 
     def close(self) -> None:
         self._client.close()
-        self._unused_addresses.add(self._address)
+        self._cluster.unused_addresses.add(self._address)
 
     def _post(self, path: str, body: JSONObject) -> httpx.Response:
         """Post `body`. Raises `JudgeLost` or `CpusBusy` if the server cannot judge now."""
