@@ -8,23 +8,23 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Protocol, TypeVar
+from typing import Annotated, Protocol, TypeVar
 
-from pydantic import TypeAdapter
+import msgspec
 
 from halo_forge.types import JSONObject
 
 N = TypeVar("N", int, float)
 T = TypeVar("T")
+_Finite = Annotated[float, msgspec.Meta(gt=-1e18, lt=1e18)]  # excludes infinities and NaN
 
 MAX_W = 3_000.0  # per device; a counter that implies more was reset
 MAX_SLICES = 512  # per session; beyond that, slices are merged in pairs
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceUsage:
+class DeviceUsage(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """One device's use during a slice.
 
     Attributes:
@@ -33,16 +33,15 @@ class DeviceUsage:
         busy_s: busy seconds out of `load_known_s`, the seconds for which the load is known.
     """
 
-    energy_j: float = 0.0
-    known_s: float = 0.0
-    memory_bytes: int | None = None
-    busy_s: float = 0.0
-    load_known_s: float = 0.0
-    temperature_c: float | None = None
+    energy_j: _Finite
+    known_s: _Finite
+    memory_bytes: int | None
+    busy_s: _Finite
+    load_known_s: _Finite
+    temperature_c: _Finite | None
 
 
-@dataclass(frozen=True, slots=True)
-class Slice:
+class Slice(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The hardware usage during one period of a session.
 
     Attributes:
@@ -54,14 +53,14 @@ class Slice:
         busy_s: CPU seconds used on the machine, out of `total_s`.
     """
 
-    start: float
-    end: float
-    seconds: float
+    start: _Finite
+    end: _Finite
+    seconds: _Finite
     devices: tuple[DeviceUsage, ...]
-    memory_bytes: int | None = None
-    system_bytes: int | None = None
-    busy_s: float = 0.0
-    total_s: float = 0.0
+    memory_bytes: int | None
+    system_bytes: int | None
+    busy_s: _Finite
+    total_s: _Finite
 
     def part_within(self, start: float, end: float) -> float:
         """The fraction of this slice, 0 to 1, that lies between two Unix times."""
@@ -156,49 +155,16 @@ class Session:
 
 def encode_session(session: Session) -> JSONObject:
     """The session as JSON."""
-    return {
-        "session": session.number,
-        "complete": session.complete,
-        "devices": [asdict(log) for log in session.devices],
-        "missing": {kind.value: why for kind, why in session.missing.items()},
-        "faults": list(session.faults),
-        "slices": [_row(period) for period in session.slices],
-    }
+    data = msgspec.to_builtins(session)
+    return {"session": data.pop("number"), **data}
 
 
 def decode_session(data: JSONObject) -> Session:
     """Read a session from JSON. Raises `ValueError` if the data is not a valid session."""
-    try:
-        slices = tuple(_slice(row, len(data["devices"])) for row in data["slices"])
-        return _SESSION.validate_python({**data, "number": data["session"], "slices": slices})
-    except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"not a measured session: {error}") from error
-
-
-_SESSION = TypeAdapter(Session)
-
-
-def _row(one: Slice) -> list[Any]:
-    """A time slice's measurements as a plain list, for storing as JSON.
-
-    The fields are written out, because `dataclasses.astuple` copies everything and sessions are stored often.
-    """
-    usages = [
-        [usage.energy_j, usage.known_s, usage.memory_bytes, usage.busy_s, usage.load_known_s, usage.temperature_c]
-        for usage in one.devices
-    ]
-    return [one.start, one.end, one.seconds, usages, one.memory_bytes, one.system_bytes, one.busy_s, one.total_s]
-
-
-def _slice(row: Sequence[Any], device_count: int) -> Slice:
-    start, end, seconds, usages, *rest = row
-    usage_lengths = [len(usage) for usage in usages]
-    if len(row) != len(fields(Slice)) or usage_lengths != [len(fields(DeviceUsage))] * device_count:
-        raise ValueError("not a measured session: a slice is too long or too short")
-    numbers = [start, end, seconds, *rest, *(value for usage in usages for value in usage)]
-    if not all(value is None or (type(value) in (int, float) and math.isfinite(value)) for value in numbers):
-        raise ValueError("not a measured session: a slice has something else than numbers")
-    return Slice(start, end, seconds, tuple(DeviceUsage(*usage) for usage in usages), *rest)
+    session = msgspec.convert({**data, "number": data.get("session")}, Session)
+    if any(len(period.devices) != len(session.devices) for period in session.slices):
+        raise ValueError("a slice has other devices than its session")
+    return session
 
 
 class DeviceKind(StrEnum):
