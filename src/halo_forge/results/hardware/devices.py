@@ -124,10 +124,10 @@ def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
             return f"session {number} of this run was not measured"
         work_spans = [span for phase in (spans.generation, spans.judging) if (span := phase.get(number)) is not None]
         work_start, work_end = min(start for start, _ in work_spans), max(end for _, end in work_spans)
-        missing_s = work_s = work_end - work_start
-        if slices := [period for session in measured_sessions for period in session.slices]:
-            start, end = min(period.start for period in slices), max(period.end for period in slices)
-            missing_s = max(0.0, start - work_start) + max(0.0, work_end - end)  # before and after the measurements
+        work_s = work_end - work_start
+        slices = (period for session in measured_sessions for period in session.slices)
+        measured_s = sum(max(0.0, min(period.end, work_end) - max(period.start, work_start)) for period in slices)
+        missing_s = work_s - measured_s
         if missing_s > (1 - MIN_COVERAGE) * work_s:
             why = "the run was killed, or measuring failed"
             if all(session.complete for session in measured_sessions):

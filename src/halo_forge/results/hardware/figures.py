@@ -64,7 +64,7 @@ class MissingReasons(dict[str, str]):
 
 def compute_figures(parts: Sequence[SessionSpan], reasons: MissingReasons) -> HardwareFigures:
     """Compute the hardware figures over the given parts of sessions. Reasons for missing ones go into `reasons`."""
-    parts = [part for part in parts if part.seconds]  # a session may have been killed before its first slice
+    parts = [part for part in parts if part.seconds]  # a phase may lie outside of all slices
     seconds = sum(part.seconds for part in parts)
     energy = {
         kind: reasons.record(_energy_wh(parts, kind), f"{kind}_energy_wh", f"{kind}_power_avg_w") for kind in DeviceKind
@@ -135,16 +135,21 @@ def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str)
 def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
     periods = [weighted for part in parts for weighted in part.periods()]
     busy_s = sum(period.busy_s * weight for period, weight in periods)
-    return _pct(busy_s, sum(period.total_s * weight for period, weight in periods))
+    total_s = sum(period.total_s * weight for period, weight in periods)
+    return _pct(busy_s, total_s) if total_s else _why_host_is_unknown(parts)
 
 
-def _pct(part: float, whole: float) -> float | str:
-    return min(100.0, 100 * part / whole) if whole else _TOO_SHORT  # rounding may push the sum slightly above the whole
+def _pct(part: float, whole: float) -> float:
+    return min(100.0, 100 * part / whole)  # rounding may push the sum slightly above the whole
 
 
 def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None]) -> float | str:
     peak = max_known(*(value(period) for part in parts for period, _ in part.periods()))
-    return _TOO_SHORT if peak is None else peak / GIB
+    return _why_host_is_unknown(parts) if peak is None else peak / GIB
+
+
+def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str:
+    return next((fault for part in parts for fault in part.session.faults), _TOO_SHORT)
 
 
 def summarize_hardware(
@@ -161,6 +166,7 @@ def summarize_hardware(
         return None
     reasons = MissingReasons()
     gap = coverage_gap(sessions, spans)
+    sessions = [session for session in sessions if session.slices]  # the others were killed at their start
     parts = [SessionSpan(session) for session in sessions]
     if gap is None:
         total = compute_figures(parts, reasons)
@@ -226,7 +232,7 @@ def _all_energy_wh(sessions: Sequence[Session], total: HardwareFigures, reasons:
     if total.gpu_energy_wh is None and has_gpu:
         return reasons["gpu_energy_wh"]
     if total.cpu_energy_wh is not None:  # it already includes an integrated GPU
-        return total.cpu_energy_wh + (discrete_gpu_wh(sessions) if has_gpu else 0.0)
+        return total.cpu_energy_wh + discrete_gpu_wh(sessions)
     if total.gpu_energy_wh is not None:
         return total.gpu_energy_wh
     return "neither a GPU's energy nor the CPUs' could be measured"

@@ -218,6 +218,8 @@ def test_memory_that_cannot_be_read_is_said() -> None:
         collector.collect(BEGAN + i, i)
     found = hardware(collector.session(0, complete=True))
     assert found.peak_memory_gb is None
+    assert "Permission denied" in found.reasons["peak_memory_gb"]
+    assert "Permission denied" in found.reasons["cpu_utilization_pct"]
     assert found.gpu_energy_wh == pytest.approx(1)
     assert "memory of the machine: Permission denied: /proc/meminfo" in found.notes
 
@@ -271,3 +273,15 @@ assert after.busy_s - before.busy_s <= after.total_s - before.total_s + 0.05  # 
 def test_this_machine() -> None:
     """In a process of its own: here the tests before this one may have memory given back at any time."""
     subprocess.run([sys.executable, "-c", THIS_MACHINE], check=True)
+
+
+def test_a_session_that_was_killed_before_its_first_slice_changes_nothing() -> None:
+    killed = replace(looked_at([steady("ours"), steady("idle")], [0]), complete=False)
+    done = looked_at([steady("ours", pids=ME), steady("idle")], range(101), began=BEGAN + 500)
+    assert hardware(killed, done) == hardware(done)
+
+
+def test_the_pause_before_a_session_is_no_part_of_its_unmeasured_time() -> None:
+    gone = replace(looked_at([steady()], range(101)), complete=False)
+    found = hardware(gone, spans=PhaseSpans({0: (BEGAN + 500, BEGAN + 520)}, {}))
+    assert found.reasons["gpu_energy_wh"].startswith("20.0 of 20.0 s")
