@@ -17,7 +17,8 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from copy import deepcopy
+from dataclasses import dataclass, field
 
 import psutil
 
@@ -116,7 +117,6 @@ class _Sampler:
     ready: threading.Event = field(default_factory=threading.Event)
     stop: threading.Event = field(default_factory=threading.Event)
     abandoned: threading.Event = field(default_factory=threading.Event)
-    interval_s: float = _INTERVAL_S
     store_at: float = 0.0
 
     def run(self) -> None:
@@ -124,13 +124,13 @@ class _Sampler:
             collector = self.find_devices()
             collector.collect(time.time(), time.monotonic())
             self.ready.set()
-            started = time.monotonic()
+            started, interval_s = time.monotonic(), _INTERVAL_S
             self._store(collector, started, complete=False)
-            while not self.stop.wait(self.interval_s):
+            while not self.stop.wait(interval_s):
                 cpu_before = time.thread_time()
                 collector.collect(time.time(), time.monotonic())
                 interval_at_max_load_s = (time.thread_time() - cpu_before) / _MAX_LOAD
-                self.interval_s = min(_MAX_INTERVAL_S, max(_INTERVAL_S, interval_at_max_load_s))
+                interval_s = min(_MAX_INTERVAL_S, max(_INTERVAL_S, interval_at_max_load_s))
                 if time.monotonic() >= self.store_at:
                     self._store(collector, started, complete=False)
             collector.collect(time.time(), time.monotonic())
@@ -250,12 +250,14 @@ class Collector:
             host = self.host()
         except Exception as error:
             self._faults.add(f"memory of the machine: {describe_error(error)}")
-        readings = tuple(self._read(index, device) for index, device in enumerate(self.devices))
-        self._record_processes(readings, host)
+        readings = tuple(map(_read, self.devices, self._logs))
+        for log, reading in zip(self._logs, readings, strict=True):
+            if reading is not None and host is not None:
+                _log_processes(log, reading, host.pids)
+
         now = _Snapshot(at, clock_s, readings, host)
         before, self._last = self._last, now
         if before is not None and clock_s > before.clock_s:
-            self._record_counter_state(before, now)
             self._add_period(self._slice_between(before, now))
 
     def _add_period(self, period: Slice) -> None:
@@ -272,47 +274,16 @@ class Collector:
 
     def session(self, number: int, *, complete: bool) -> Session:
         """The measurements so far."""
-        faults = tuple(sorted(self._faults))
-        return Session(number, complete, tuple(self._logs), tuple(self._slices), dict(self.missing), faults)
-
-    def _read(self, index: int, device: Device) -> Reading | None:
-        log = self._logs[index]
-        try:
-            reading = device.read()
-        except Exception as error:
-            self._logs[index] = replace(log, faults={**log.faults, "read": describe_error(error)})
-            return None
-        self._logs[index] = replace(log, faults={**log.faults, **reading.faults})
-        return reading
-
-    def _record_counter_state(self, before: _Snapshot, now: _Snapshot) -> None:
-        for index, (old, new) in enumerate(zip(before.readings, now.readings, strict=True)):
-            log = self._logs[index]
-            if old is None or new is None or old.energy_j is None or new.energy_j is None:
-                continue
-            if old.energy_j != new.energy_j:
-                self._logs[index] = replace(log, counted=True)
-            elif _is_counter_stuck(old, new, now.clock_s - before.clock_s):
-                faults = {**log.faults, "energy_j": "its energy counter stands still"}
-                self._logs[index] = replace(log, faults=faults)
-
-    def _record_processes(self, readings: Sequence[Reading | None], host: HostReading | None) -> None:
-        if host is None:
-            return
-        for index, reading in enumerate(readings):
-            if reading is None or not (reading.pids or reading.drawing):
-                continue
-            log, foreign_pids = self._logs[index], reading.pids - host.pids
-            visible_pids = {pid for pid in foreign_pids if os.path.exists(f"/proc/{pid}")}
-            self._logs[index] = replace(
-                log,
-                ours=log.ours or bool((reading.pids | reading.drawing) & host.pids),
-                others=tuple(sorted(visible_pids.union(log.others))[:_MAX_FOREIGN_PIDS]),
-                strangers=log.strangers or len(visible_pids) < len(foreign_pids),
-            )
+        logs, faults = tuple(deepcopy(self._logs)), tuple(sorted(self._faults))
+        return Session(number, complete, logs, tuple(self._slices), dict(self.missing), faults)
 
     def _slice_between(self, before: _Snapshot, now: _Snapshot) -> Slice:
         seconds = now.clock_s - before.clock_s
+        usages = []
+        for log, old, new in zip(self._logs, before.readings, now.readings, strict=True):
+            _log_counter_state(log, old, new, seconds)
+            usages.append(_usage(old, new, seconds, log.info.wraps_at_j))
+
         a, b = before.host, now.host
         busy_s = total_s = 0.0
         if a is not None and b is not None and b.total_s > a.total_s:
@@ -323,15 +294,38 @@ class Collector:
             start=before.at,
             end=now.at,
             seconds=seconds,
-            devices=tuple(
-                _usage(old, new, seconds, log.info.wraps_at_j)
-                for old, new, log in zip(before.readings, now.readings, self._logs, strict=True)
-            ),
+            devices=tuple(usages),
             memory_bytes=max_known(*(host.memory_bytes for host in (a, b) if host is not None)),
             system_bytes=max_known(*(host.system_bytes for host in (a, b) if host is not None)),
             busy_s=busy_s,
             total_s=total_s,
         )
+
+
+def _read(device: Device, log: DeviceLog) -> Reading | None:
+    try:
+        reading = device.read()
+    except Exception as error:
+        log.faults["read"] = describe_error(error)
+        return None
+    log.faults.update(reading.faults)
+    return reading
+
+
+def _log_processes(log: DeviceLog, reading: Reading, own_pids: frozenset[int]) -> None:
+    foreign_pids = reading.pids - own_pids
+    visible_pids = {pid for pid in foreign_pids if os.path.exists(f"/proc/{pid}")}
+    log.ours |= not own_pids.isdisjoint(reading.pids | reading.drawing)
+    log.others = tuple(sorted(visible_pids.union(log.others))[:_MAX_FOREIGN_PIDS])
+    log.strangers |= visible_pids != foreign_pids
+
+
+def _log_counter_state(log: DeviceLog, before: Reading | None, now: Reading | None, seconds: float) -> None:
+    if before is None or now is None or before.energy_j is None or now.energy_j is None:
+        return
+    log.counted |= before.energy_j != now.energy_j
+    if _is_counter_stuck(before, now, seconds):
+        log.faults["energy_j"] = "its energy counter stands still"
 
 
 def _usage(before: Reading | None, now: Reading | None, seconds: float, wraps_at_j: float | None) -> DeviceUsage:

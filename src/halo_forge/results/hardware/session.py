@@ -112,9 +112,9 @@ def _merged_usage(a: DeviceUsage, b: DeviceUsage) -> DeviceUsage:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class DeviceLog:
-    """What is known of one device in a session.
+    """What is known of one device in a session. Each reading adds to it.
 
     Attributes:
         counted: whether its energy counter advanced at least once.
