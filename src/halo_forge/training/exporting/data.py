@@ -8,22 +8,19 @@ from __future__ import annotations
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
-from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.gaps import reject_infilling_problems
+from halo_forge.errors import Cancelled, pluralise
+from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.runs.inputs import read_ids
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
 from halo_forge.training.exporting.samples import SampleIndex
-from halo_forge.training.exporting.sources import count_test_problems, load_sources
+from halo_forge.training.exporting.sources import exportable_problems, load_sources
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.training.forgeable import warn_of_passes_in_process, without_forgeable
-from halo_forge.training.held_out import without_own_tests
 from halo_forge.types import Problem, TestStyle
 from halo_forge.types.events import Listener, Note
 
@@ -61,8 +58,6 @@ def _rows_of_results(
     spec: ExportSpec, folder: Path, dropped: Counter[str], listener: Listener, cancel: threading.Event
 ) -> Iterator[Row]:
     sources = load_sources(spec, listener)
-    for source in sources:
-        _guard_test_problems(source.problem_set, source.path, spec, listener)
     problems = list({problem.hash: problem for source in sources for problem in source.problem_set.problems}.values())
     allowed_hashes = {problem.hash for problem in _without_forgeable(problems, spec, listener)}
     if not spec.allow_in_process:
@@ -98,10 +93,7 @@ def _rows_of_results(
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
-    reject_infilling_problems(problem_set.problems, "data export")
-    _guard_test_problems(problem_set, result=None, spec=spec, listener=listener)
-    if not spec.allow_test_problems:
-        problem_set = replace(problem_set, problems=without_own_tests(name, problem_set.problems, listener))
+    problem_set = exportable_problems(name, problem_set, None, spec, listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
     if refused_count := len(problem_set.problems) - len(problems):
@@ -119,15 +111,3 @@ def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: 
     if spec.allow_in_process or not problems:
         return problems
     return without_forgeable(problems, listener, use="export", used="exported")
-
-
-def _guard_test_problems(problem_set: ProblemSet, result: Path | None, spec: ExportSpec, listener: Listener) -> None:
-    """Reject benchmark and held-out problems, or only warn about them with ``--allow-test-problems``."""
-    count = count_test_problems(problem_set, result)
-    if not count:
-        return
-    what = f"{problem_set.name if result is None else quote_path(str(result))} has {pluralise(count, 'test problem')}"
-    why = "a model that is trained on them can no longer be measured with them"
-    if not spec.allow_test_problems:
-        raise UserError(f"{what}, and {why}; export a training set, or add --allow-test-problems")
-    listener(Note(f"WARNING: {what}; {why}", alarming=True))

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.files import stem
-from halo_forge.errors import ProblemFileError, ResultFileError, UserError, quote, quote_path
+from halo_forge.errors import ProblemFileError, ResultFileError, UserError, pluralise, quote, quote_path
 from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, long_context, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
@@ -94,11 +94,7 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Lis
         except UserError as error:
             failure = failure or error
         else:
-            declare(reads=[prompts, result.path], writes=[data_output(Path(spec.output))])
-            reject_infilling_problems(problem_set.problems, "data export")
-            if spec.allow_test_problems:
-                return problem_set
-            return replace(problem_set, problems=without_own_tests(prompts, problem_set.problems, listener))
+            return exportable_problems(prompts, problem_set, Path(result.path), spec, listener)
     raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
 
 
@@ -147,6 +143,25 @@ def _entries_below(top: Path) -> Iterator[Path]:
 
 def _name_of_known_set(prompts: str) -> str:
     return safe_name(prompts.replace("+", "-plus"))
+
+
+def exportable_problems(
+    prompts: str, problem_set: ProblemSet, result: Path | None, spec: ExportSpec, listener: Listener
+) -> ProblemSet:
+    """The problems of `prompts` to export. Test problems are refused, unless ``--allow-test-problems`` is given."""
+    declare(reads=[prompts, result], writes=[data_output(Path(spec.output))])
+    reject_infilling_problems(problem_set.problems, "data export")
+    if count := count_test_problems(problem_set, result):
+        owner = problem_set.name if result is None else quote_path(str(result))
+        what = f"{owner} has {pluralise(count, 'test problem')}"
+        why = "a model that is trained on them can no longer be measured with them"
+        if not spec.allow_test_problems:
+            raise UserError(f"{what}, and {why}; export a training set, or add --allow-test-problems")
+        listener(Note(f"WARNING: {what}; {why}", alarming=True))
+
+    if spec.allow_test_problems:
+        return problem_set
+    return replace(problem_set, problems=without_own_tests(prompts, problem_set.problems, listener))
 
 
 def count_test_problems(problem_set: ProblemSet, result: Path | None) -> int:
