@@ -23,6 +23,7 @@ from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import write_rows
 from halo_forge.types import Case, Limits
 from support.agents import FIX, call, project, said, scripted
+from support.loopback_hub import hub_with
 from support.serving import serving
 
 pytestmark = pytest.mark.slow
@@ -183,6 +184,16 @@ def test_a_benchmark_needs_a_flag_and_gets_a_warning(halo: CommandLine) -> None:
     assert not list(halo.directory.iterdir())
     assert "WARNING: humaneval has 164 test problems" in halo(*command, "--allow-test-problems").err
     assert len(halo.lines("rows.jsonl")) == 164
+
+
+def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLine) -> None:
+    splits = {f"datasets/org/set/{split}.jsonl": json.dumps(ADD).encode() for split in ("train", "test")}
+    with hub_with(splits) as address:
+        environment = {"HF_HOME": str(halo.directory / "hub"), "HF_ENDPOINT": address}
+        environment["XDG_CACHE_HOME"] = str(halo.directory / "cache")
+        command = ("data", "export", "--format", "grpo", "-o", "rows.jsonl")
+        assert "org-set has 1 test problem" in halo(*command, "org/set", env=environment).complaint
+        assert halo(*command, "org/set:train", env=environment).status == 0
 
 
 @pytest.mark.parametrize(

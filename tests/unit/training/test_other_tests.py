@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 
 import halo_forge as hf
-from halo_forge.problems import load_problems
+from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
 from halo_forge.training.exporting import sources
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore
 from support.comparing import changed, result, write_result
 
@@ -55,7 +56,22 @@ def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> No
 def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, folder: str, count: int) -> None:
     problems = load_problems("demo-train", 3)
     RunPaths(tmp_path).plan.write_text(json.dumps({"test": [problems.problems[0].id]}))
-    assert sources.count_test_problems(problems, tmp_path / folder / "final.json") == count
+    assert sources.count_test_problems("demo-train", problems, tmp_path / folder / "final.json") == count
+
+
+@pytest.mark.parametrize(
+    ("prompts", "name", "problem_id", "count"),
+    [
+        ("demo", "demo", "a", 1),
+        ("demo.jsonl", "demo", "a", 0),
+        ("mbpp", "mbpp", "Mbpp/11", 1),
+        ("mbpp:train", "mbpp-train", "Mbpp/601", 0),
+        ("apps:test", "apps-test", "a", 1),
+    ],
+)
+def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_id: str, count: int) -> None:
+    problems = ProblemSet(name, prompts, (Problem(problem_id, "Print 1.", Language.PYTHON),))
+    assert sources.count_test_problems(prompts, problems, None) == count
 
 
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:

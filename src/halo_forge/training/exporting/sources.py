@@ -17,7 +17,7 @@ from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, UserError, pluralise, quote, quote_path
-from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, long_context, swe_bench
+from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_problems, long_context, mbxp, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import reject_infilling_problems
@@ -37,7 +37,7 @@ from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
 _MAX_SEARCHED_ENTRIES = 50_000
-_TEST_SPLIT = re.compile(r".*-test")  # the test split of a Hugging Face data set, such as apps:test
+_MBPP_TRAINING_SPLIT = "mbpp:train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
 
 
@@ -151,7 +151,7 @@ def exportable_problems(
     """The problems of `prompts` to export. Test problems are refused, unless ``--allow-test-problems`` is given."""
     declare(reads=[prompts, result], writes=[data_output(Path(spec.output))])
     reject_infilling_problems(problem_set.problems, "data export")
-    if count := count_test_problems(problem_set, result):
+    if count := count_test_problems(prompts, problem_set, result):
         owner = problem_set.name if result is None else quote_path(str(result))
         what = f"{owner} has {pluralise(count, 'test problem')}"
         why = "a model that is trained on them can no longer be measured with them"
@@ -164,15 +164,26 @@ def exportable_problems(
     return replace(problem_set, problems=without_own_tests(prompts, problem_set.problems, listener))
 
 
-def count_test_problems(problem_set: ProblemSet, result: Path | None) -> int:
+def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
-    name = problem_set.name
-    benchmarks = map(_name_of_known_set, (humaneval.NAME, *TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
-    is_benchmark = name in benchmarks or name.startswith(polyglot.NAME)
-    if is_benchmark or (problem_set.revision is not None and _TEST_SPLIT.fullmatch(name)):
+    if prompts == _MBPP_TRAINING_SPLIT:
+        return 0
+    if _is_for_testing(prompts, problem_set):
         return len(problem_set.problems)
     held_out = set() if result is None else _held_out(result, problem_set)
     return sum(problem.id in held_out or bool(_BENCHMARK_ID.fullmatch(problem.id)) for problem in problem_set.problems)
+
+
+def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
+    """Whether a whole set is a benchmark, or the split ``test`` of a data set on the hub."""
+    benchmarks = map(_name_of_known_set, (humaneval.NAME, *mbxp.TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
+    if problem_set.name in benchmarks or problem_set.name.startswith(polyglot.NAME):  # or a copy of that name
+        return True
+    if prompts in TRAINING_SETS or prompts.endswith(":test"):
+        return True
+    # A data set that is named without a split is read from ``test``, if it has that.
+    hub_set = None if problem_set.revision is None else hub.find(prompts)
+    return hub_set is not None and all("test" in re.split("[^a-z]+", file.lower()) for file in hub_set.files)
 
 
 def _held_out(result: Path, problem_set: ProblemSet) -> set[str]:
