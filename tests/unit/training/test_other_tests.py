@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import json
+import threading
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 import halo_forge as hf
+from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
 from halo_forge.training.exporting import sources
+from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.types import Language, Problem
@@ -72,6 +76,23 @@ def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, fol
 def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_id: str, count: int) -> None:
     problems = ProblemSet(name, prompts, (Problem(problem_id, "Print 1.", Language.PYTHON),))
     assert sources.count_test_problems(prompts, problems, None) == count
+
+
+def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:
+    measured = result("run", [(1, 1)]).model_copy(update={"path": str(tmp_path / "run.jsonl")})
+    with pytest.raises(UserError, match="its samples beside it"):
+        sources._check_exportable(measured)
+    (tmp_path / "run.jsonl.samples.jsonl").touch()
+    sources._check_exportable(measured)
+
+
+def test_an_export_of_a_folder_names_ignored_keys_and_keeps_its_problem_file(tmp_path: Path) -> None:
+    file, events = tmp_path / "problems.jsonl", list[object]()
+    file.write_text(json.dumps({"prompt": "Write one().", "tests": "assert one() == 1", "timelimit": 9}))
+    spec = ExportSpec(sources=[tmp_path], format="grpo", output=file, overwrite=True)
+    with pytest.raises(UserError, match="which is an input"):
+        export_data(spec, events.append, threading.Event())
+    assert "timelimit" in str(events)
 
 
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:

@@ -93,6 +93,8 @@ def _rows_of_results(
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
+    for note in problem_set.notes:
+        listener(Note(f"note: {note}"))
     problem_set = exportable_problems(name, problem_set, None, spec, listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]

@@ -21,7 +21,7 @@ from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_probl
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import reject_infilling_problems
-from halo_forge.problems.registry import names, set_name
+from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
@@ -76,7 +76,8 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
 
 def _check_exportable(result: Result) -> None:
     path = quote_path(result.path)
-    if result.problems is None or result.path.endswith(".jsonl") or not RunFiles.of(Path(result.path)).samples.exists():
+    has_samples = not result.path.endswith(".samples.jsonl") and RunFiles.of(Path(result.path)).samples.exists()
+    if result.problems is None or not has_samples:
         raise ResultFileError(f"{path} is not a result with its samples beside it; give the .json file of a whole run")
     if result.setting("sampling", "fim_template") is not None:
         raise UserError(f"data export is not for fill-in-the-middle, which {path} has measured; leave it out")
@@ -149,7 +150,7 @@ def exportable_problems(
     prompts: str, problem_set: ProblemSet, result: Path | None, spec: ExportSpec, listener: Listener
 ) -> ProblemSet:
     """The problems of `prompts` to export. Test problems are refused, unless ``--allow-test-problems`` is given."""
-    declare(reads=[prompts, result], writes=[data_output(Path(spec.output))])
+    declare(reads=[prompts, Path(prompts, SET_FILE), result], writes=[data_output(Path(spec.output))])
     reject_infilling_problems(problem_set.problems, "data export")
     if count := count_test_problems(prompts, problem_set, result):
         owner = problem_set.name if result is None else quote_path(str(result))
