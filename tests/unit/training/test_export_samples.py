@@ -1,11 +1,13 @@
-"""Which samples `data export` can use."""
+"""Which samples `data export` can use, and how it writes them."""
 
 import pytest
 
+from halo_forge.models.base import SamplingSettings
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.exporting.samples import _why_unusable
+from halo_forge.training.exporting import rows
+from halo_forge.training.exporting.samples import SelectedSample, _why_unusable
 from halo_forge.training.select import TrainingCandidate
-from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, Verdict
+from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
 @pytest.mark.parametrize(("finish", "reason"), [(FinishReason.CODE, None), (FinishReason.LENGTH, Dropped.CUT_OFF)])
@@ -13,3 +15,32 @@ def test_an_answer_that_was_stopped_after_its_code_is_whole(finish: FinishReason
     sample = Sample("p", 0, "```python\nprint(1)\n```", finish_reason=finish)
     candidate = TrainingCandidate(sample, Verdict("p", 0, Outcome.ACCEPTED, True), cycle=1, of_base=False)
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), candidate, 1, "sft") == reason
+
+
+def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = PromptStyle.COMPLETION) -> str:
+    answer = SelectedSample(problem, Sample("p", 0, text, form), True, SamplingSettings(prompt_style=style))
+    (row,) = rows.kto([answer])
+    return str(row.columns["completion"][0]["content"])
+
+
+def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
+    problem, code = Problem("p", "Write one().", Language.PYTHON), "def one():\n    return 1\n"
+    assert written(problem, code, SampleForm.SOLUTION) == f"```python\n{code}```"
+    assert written(problem, code, SampleForm.SOLUTION, PromptStyle.CHAT) == code
+    for answer in (f"```python\n{code}```", f"Here is the function that you need:\n\n{code}"):
+        assert written(problem, answer, SampleForm.SOLUTION) == answer
+
+
+@pytest.mark.parametrize(
+    ("language", "prompt", "completion", "ending"),
+    [
+        (Language.CPP, "int one() {\n", "  return '{' > 0;", "  return '{' > 0;\n}"),
+        (Language.CPP, "int one() {\n", "  return 1;\n}\n", "  return 1;\n}"),
+        (Language.CPP, "int one() {\n", "  return 1;\n}<|endoftext|>", "  return 1;\n}"),
+        (Language.JAVA, "class P {\n  int one() {\n", "    return 1;", "    return 1;\n}\n}"),
+        (Language.BASH, "one() {\n", "  echo ${#1}", "  echo ${#1}\n}"),
+    ],
+)
+def test_a_completion_becomes_a_whole_program(language: Language, prompt: str, completion: str, ending: str) -> None:
+    problem = Problem("p", prompt, language, tests="}\n", prompt_is_code=True)
+    assert written(problem, completion, SampleForm.COMPLETION) == f"```{language.value}\n{prompt}{ending}\n```"

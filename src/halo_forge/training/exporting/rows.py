@@ -12,13 +12,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from halo_forge.answers.code_blocks import code_block
+from halo_forge.answers.extract import extract_code
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
+from halo_forge.answers.extract.literals import without_literals
+from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.models.base import SamplingSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
-from halo_forge.types import JSONObject, Problem, SampleForm
+from halo_forge.types import JSONObject, Problem, PromptStyle, SampleForm
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,11 +107,29 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
     problem = answer.problem
     sample = reclassify_completion(problem, answer.sample)
     thought, text = split_thinking(sample)
+    is_from_chat = answer.prompting.prompt_style is PromptStyle.CHAT  # its prompt may have asked for bare code
     if sample.form is SampleForm.COMPLETION:
-        text = code_block(problem.program_of(trim_completion(problem, text)), problem.language.value)
-    elif sample.form is SampleForm.PROGRAM:
+        text = code_block(_completed_program(problem, text), problem.language.value)
+    elif sample.form is SampleForm.PROGRAM or (not is_from_chat and _is_bare_program(problem, text)):
         text = code_block(text, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
+
+
+def _completed_program(problem: Problem, completion: str) -> str:
+    program = problem.program_of(trim_completion(problem, without_special_tokens(completion, problem.language)))
+    if not str(problem.tests).lstrip().startswith("}"):
+        return program
+    # MultiPL-E's stop sequences cut off the closing braces, because its tests start with them.
+    masked = without_literals(program, problem.language)
+    return program.rstrip() + "\n}" * (masked.count("{") - masked.count("}"))
+
+
+def _is_bare_program(problem: Problem, text: str) -> bool:
+    """Whether an answer is code and nothing else. A problem's own command may read the answer as it is."""
+    if problem.is_tree or problem.custom is not None:
+        return False
+    code = extract_code(text, problem.language.value, problem.entry_point)
+    return code is not None and code.split() == text.split()
 
 
 def grpo(problem: Problem, ground_truth: str) -> Row:

@@ -27,7 +27,7 @@ from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.sources import ResultSource
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
-from halo_forge.types import FinishReason, Problem, Sample, SampleForm, Turn
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, Turn
 from halo_forge.types.episode import AgentFormat, Ending, Episode
 from halo_forge.version import PROMPT_REVISION
 
@@ -92,7 +92,9 @@ class SampleIndex:
         """Add all tries of the samples that a result counts. Raises `ResultFileError` if its files hold others."""
         system_prompt = source.result.setting("sampling", "system_prompt")
         revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
-        self._prompting.append(SamplingSettings(system_prompt=system_prompt, prompt_revision=revision))
+        style = PromptStyle(source.result.setting("model", "prompt_style") or PromptStyle.AUTO)
+        prompting = SamplingSettings(system_prompt=system_prompt, prompt_revision=revision, prompt_style=style)
+        self._prompting.append(prompting)
         rows = self._rows(source, len(self._prompting) - 1, cancel)
         self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
 
