@@ -14,7 +14,7 @@ from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
-from halo_forge.training.exporting import sources
+from halo_forge.training.exporting import model, sources
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.further_tests import other_tests
@@ -115,3 +115,21 @@ def test_an_export_recognises_the_problems_of_a_verifier_that_only_compiles() ->
     counts = {judged.id: {"n": 1, "c": 1, "hash": judged.hash}}
     measured = changed(result("run", [(1, 1)], {"verifier": "mingw"}), problems=counts)
     assert sources._load_matching(measured, "demo-train", [judged.id]).problems == (judged,)
+
+
+def test_a_failed_model_export_does_not_block_its_folder(tmp_path: Path) -> None:
+    gguf = tmp_path / "m-IQ1_S.gguf"
+
+    def claim(**more: str) -> None:
+        identity = {"model_sha256": "a", "config_sha256": "b", "quantization": "IQ1_S", **more}
+        try:
+            model._claim_folder(tmp_path, identity, model._outputs(tmp_path, gguf), fresh=False)
+        finally:
+            (tmp_path / "run.lock").unlink()  # the lock lasts as long as this process
+
+    claim()
+    claim(imatrix_sha256="c")
+    gguf.write_bytes(b"GGUF")
+    claim(imatrix_sha256="c")
+    with pytest.raises(UserError, match="holds another export"):
+        claim()

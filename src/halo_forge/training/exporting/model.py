@@ -117,7 +117,7 @@ def export_model(
     outputs = _outputs(folder, gguf if spec.gguf is None else None)
     check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
     declare(reads=[weights.base, *weights.adapters, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
-    _claim_folder(folder, identity, earlier_work=outputs if spec.fresh else [])
+    _claim_folder(folder, identity, outputs, fresh=spec.fresh)
     if needs_conversion:
         write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))
     with waiting(listener, "comparing the chat template and the end tokens"):
@@ -176,15 +176,16 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
     ]
 
 
-def _claim_folder(folder: Path, identity: JSONObject, earlier_work: list[Output]) -> None:
-    """Lock the folder for this export, and set `earlier_work` aside. What is left has to be of the same export."""
+def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
+    """Lock the folder for this export. Its `outputs` are set aside if `fresh`, or have to be of the same export."""
     check_writable(folder, f"--output {folder}")
     record = folder / _RECORD
     whole_folder = Output(folder, lambda _: record.exists() or os.listdir(folder) == ["run.lock"], is_folder=True)
     declare(reads=[], writes=[whole_folder])
     done_marker.lock_directory(folder)
-    set_aside_from(folder, earlier_work)
-    if not record.exists():
+    set_aside_from(folder, outputs if fresh else [])
+    # A failed export leaves only its record, which must not stop the corrected command.
+    if not any(output.path.exists() for output in outputs if output.path != record):
         write_file(record, encode_document(identity))
     elif changes := differences(read_document(record), identity):
         raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
