@@ -56,11 +56,13 @@ def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
     runs = set()
     for result in results:
         source, file = str(result.setting("model", "source")), result.path.removesuffix(".json")
-        if match := _CHECKPOINT_PATH.fullmatch(source) or _CHECKPOINT_PATH.fullmatch(file):
+        if BASE in (result.name, file.rpartition("/")[2]):  # its model may be a checkpoint of another run
+            numbers.append(-1)
+        elif match := _CHECKPOINT_PATH.fullmatch(source) or _CHECKPOINT_PATH.fullmatch(file):
             runs.add(match["run"])
             numbers.append(int(match["step"]))
         else:
-            numbers.append(-1 if BASE in (result.name, file.rpartition("/")[2]) else None)
+            numbers.append(None)
     return numbers if len(runs) == 1 else []
 
 

@@ -42,3 +42,8 @@ def test_a_servers_models_are_known_by_their_result_files() -> None:
 def test_cycles_of_two_runs_and_a_single_stage_are_no_training() -> None:
     assert stage_numbers([of("a", source="a/cycle_2"), of("b", source="b/cycle_1")]) == [None, None]
     assert stage_numbers([of("a", "1"), of("b", "1"), of("c", "2")]) == [None] * 3
+
+
+def test_the_base_of_checkpoints_may_be_a_checkpoint_of_another_run() -> None:
+    sources = {"checkpoint-5": "rl/checkpoint-5", "base": "sft/checkpoint-900", "checkpoint-10": "rl/checkpoint-10"}
+    assert stage_numbers([of(name, source=source) for name, source in sources.items()]) == [5, -1, 10]
