@@ -140,29 +140,30 @@ def read_logs(folder: str) -> Result | None:
 
 def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
     """Narrow each published report to the instances that halo-forge's own results have judged. The others are kept."""
-    own_problems = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
-    category_by_id = {name: count.category for problems in own_problems for name, count in problems.items()}
-    if not category_by_id:  # there are only reports, so use every instance that one of them names
-        category_by_id = {name: None for result in results for name in result.problems or ()}
+    others = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
+    if not others:  # there are only reports, so use every instance that one of them names
+        others = [{name: count for result in results for name, count in (result.problems or {}).items()}]
         if {result.run.get(_KIND_KEY) for result in results} == {_LISTS_RESOLVED}:
             notes.append("failed instances may be unlisted, so a rate may be too high; also name a run of your own")
-    return [_narrowed(result, category_by_id, notes) if _KIND_KEY in result.run else result for result in results]
+    return [_narrowed(result, others, notes) if _KIND_KEY in result.run else result for result in results]
 
 
-def _narrowed(report: Result, category_by_id: Mapping[str, str | None], notes: list[str]) -> Result:
-    """`report` for only the instances in `category_by_id`. Raises `ResultFileError` if it is about other instances."""
-    path, kind, wanted_ids = quote_path(report.path), report.run[_KIND_KEY], category_by_id.keys()
+def _narrowed(report: Result, others: Sequence[Mapping[str, ProblemCount]], notes: list[str]) -> Result:
+    """`report` for only the problems of the other results. Raises `ResultFileError` if it is about other instances."""
+    path, kind = quote_path(report.path), report.run[_KIND_KEY]
     is_resolved = {name: count.c > 0 for name, count in (report.problems or {}).items()}  # c counts passed samples
-    has_swe_bench_ids = any("__" in name for name in wanted_ids)  # such as "django__django-11099"
-    if not has_swe_bench_ids and wanted_ids.isdisjoint(is_resolved):
-        raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
-    verdicts = {name: is_resolved[name] for name in wanted_ids if name in is_resolved}
-    if kind == _LISTS_RESOLVED:  # an unlisted instance has failed, unless the report is about another data set
-        if _repositories(wanted_ids).isdisjoint(_repositories(is_resolved)):
+    # A result that shares no repository with the report is of another benchmark.
+    related = [problems for problems in others if _repositories(problems) & _repositories(is_resolved)]
+    if not related:
+        if any("__" in name for problems in others for name in problems):  # such as "django__django-11099"
             raise ResultFileError(f"{path} has none of the repositories of the other results; name another report")
-        if unlisted := [name for name in wanted_ids if name not in is_resolved]:
-            notes.append(f"{path} does not list {len(unlisted)} of the instances, which count as not resolved")
-            verdicts |= dict.fromkeys(unlisted, False)
+        raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
+
+    category_by_id = {name: count.category for problems in related for name, count in problems.items()}
+    verdicts = {name: is_resolved[name] for name in category_by_id if name in is_resolved}
+    if kind == _LISTS_RESOLVED and (unlisted := [name for name in category_by_id if name not in is_resolved]):
+        notes.append(f"{path} does not list {len(unlisted)} of the instances, which count as not resolved")
+        verdicts |= dict.fromkeys(unlisted, False)
     if not verdicts:
         raise ResultFileError(f"{path} has none of the instances of the other results; name another report")
     if dropped := len(is_resolved.keys() - verdicts.keys()):

@@ -48,3 +48,12 @@ def test_a_result_that_is_named_like_a_log_of_the_grader_is_read_as_a_result(tmp
     (tmp_path / "org__model").mkdir()
     write_result(tmp_path / "org__model" / REPORT, [(2, 1)])
     assert [result.total for result in load_results([tmp_path]).results] == [1]
+
+
+def test_a_leaderboard_entry_does_not_fail_the_problems_of_another_benchmark(tmp_path: Path) -> None:
+    (tmp_path / "entry.json").write_text(json.dumps({"resolved": ["a__b-1"]}))
+    other = write_result(tmp_path / "other.json", [(1, 1)] * 3)
+    counts = {name: {"n": 1, "c": 1} for name in ("a__b-1", "a__b-2")}
+    own = write_result(tmp_path / "own.json", [(1, 1)] * 2, problems=counts)
+    entry = load_results([other, own, tmp_path / "entry.json"]).results[-1]
+    assert (entry.solved, entry.total) == (1, 2)
