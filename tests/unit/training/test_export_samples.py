@@ -4,17 +4,17 @@ import pytest
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.results.raft_run import Dropped
+from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.samples import SelectedSample, _why_unusable
-from halo_forge.training.select import TrainingCandidate
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
 @pytest.mark.parametrize(("finish", "reason"), [(FinishReason.CODE, None), (FinishReason.LENGTH, Dropped.CUT_OFF)])
 def test_an_answer_that_was_stopped_after_its_code_is_whole(finish: FinishReason, reason: str | None) -> None:
     sample = Sample("p", 0, "```python\nprint(1)\n```", finish_reason=finish)
-    candidate = TrainingCandidate(sample, Verdict("p", 0, Outcome.ACCEPTED, True), cycle=1, of_base=False)
-    assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), candidate, 1, "sft") == reason
+    judged = JudgedSample(sample, Verdict("p", 0, Outcome.ACCEPTED, True), Times())
+    assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "sft") == reason
 
 
 def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = PromptStyle.COMPLETION) -> str:

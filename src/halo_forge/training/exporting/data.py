@@ -50,8 +50,8 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
         else:
             all_rows = _rows_of_results(spec, folder, dropped, listener, cancel)
         count = write_rows(counted(all_rows), folder, output, listener)
-    nonzero_dropped = {reason: number for reason, number in dropped.items() if number > 0}
-    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), nonzero_dropped)
+    dropped = +dropped  # without the reasons whose count is 0
+    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(dropped))
 
 
 def _rows_of_results(
@@ -98,8 +98,7 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     problem_set = exportable_problems(name, problem_set, None, spec, listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
-    if refused_count := len(problem_set.problems) - len(problems):
-        dropped["its tests run in the answer's process (--allow-in-process)"] = refused_count
+    dropped["its tests run in the answer's process (--allow-in-process)"] = len(problem_set.problems) - len(problems)
     for problem in _without_forgeable(problems, spec, listener):
         try:
             truth = ground_truth_of(problem, problem_set.limits)

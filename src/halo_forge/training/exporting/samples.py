@@ -21,8 +21,8 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import Dropped
 from halo_forge.results.revisions import prompt_revision_of
-from halo_forge.store import RunFiles, Scope, read_samples_file
-from halo_forge.store.tries import read_tries
+from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.sources import ResultSource
@@ -40,8 +40,7 @@ CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
 _COUNT_SQL = "SELECT count(*) FROM samples WHERE problem = ?"
 _SAMPLES_SQL = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
-_EARLIER_TRIES_SQL = "SELECT data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try < ? ORDER BY try"
-_DIGEST_BYTES = 16
+_TRIES_SQL = "SELECT try, data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try <= ? ORDER BY try"
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +121,7 @@ class SampleIndex:
             # The result's number stands in for the cycle, so that samples of different results get different ranks.
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._seed)
-            data = pickle.dumps(candidate)
+            data = pickle.dumps(replace(judged, sample=sample))
             yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, data
 
         # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced file of samples.
@@ -146,12 +145,11 @@ class SampleIndex:
         duplicates = DuplicateFilter(cap)
         kept = []
         for result, index, attempt, data in self._database.execute(_SAMPLES_SQL, [problem.hash]):
-            candidate: TrainingCandidate = pickle.loads(data)
-            sample = candidate.sample
-            passed = candidate.verdict.passed
-            reason = _why_unusable(problem, candidate, attempt, export_format)
+            judged: JudgedSample = pickle.loads(data)
+            sample, passed = judged.sample, judged.verdict.passed
+            reason = _why_unusable(problem, judged, attempt, export_format)
             if reason is None:
-                prompted_problem = problem.in_try(self._history(problem, result, index, attempt, sample))
+                prompted_problem = problem.in_try(self._history(problem, result, index, attempt))
                 reason = duplicates.drops(problem.id, _program_digest(prompted_problem, sample), group=passed)
             if reason is None:
                 kept.append(SelectedSample(prompted_problem, sample, passed, self._prompting[result]))
@@ -159,14 +157,11 @@ class SampleIndex:
                 dropped[str(reason)] += 1
         return kept
 
-    def _history(self, problem: Problem, result: int, index: str, attempt: int, last: Sample) -> tuple[Turn, ...]:
-        """The tries before `last`, each with the feedback that it got. That feedback is stored with the next try."""
-        if attempt == 1:
-            return ()
-        rows = self._database.execute(_EARLIER_TRIES_SQL, [problem.hash, result, index, attempt])
-        earlier: list[Sample] = [pickle.loads(data).sample for (data,) in rows]
-        pairs = zip(earlier, [*earlier[1:], last], strict=True)
-        return tuple(Turn(before.text, after.feedback or "", before.finish_reason) for before, after in pairs)
+    def _history(self, problem: Problem, result: int, index: str, attempt: int) -> tuple[Turn, ...]:
+        """A sample's tries before the one with the number `attempt`."""
+        rows = self._database.execute(_TRIES_SQL, [problem.hash, result, index, attempt])
+        *_, (history, _) = with_histories((number, pickle.loads(data)) for number, data in rows)
+        return history
 
 
 def _has_context(episode: Episode) -> bool:
@@ -177,9 +172,9 @@ def _has_context(episode: Episode) -> bool:
     return False
 
 
-def _why_unusable(problem: Problem, candidate: TrainingCandidate, attempt: int, export_format: str) -> str | None:
+def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_format: str) -> str | None:
     """Why a format cannot use a sample, regardless of the other samples; ``None`` if it can."""
-    sample, verdict = candidate.sample, candidate.verdict
+    sample, verdict = judged.sample, judged.verdict
     if verdict.score is None:
         return Dropped.NOT_JUDGED
     if export_format == "sft" and not verdict.passed:
@@ -203,5 +198,4 @@ def _why_unusable(problem: Problem, candidate: TrainingCandidate, attempt: int, 
 
 def _program_digest(problem: Problem, sample: Sample) -> bytes:
     """Identifies a sample's program. Two episodes are the same if they end with the same patch."""
-    program = sample.text if sample.form is SampleForm.PATCH else normalised_program(problem, sample)
-    return hashlib.sha256(repr(program).encode()).digest()[:_DIGEST_BYTES]
+    return hashlib.sha256(repr(normalised_program(problem, sample)).encode()).digest()

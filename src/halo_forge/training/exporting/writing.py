@@ -94,26 +94,18 @@ def _as_parquet(jsonl_path: Path, as_json: set[str]) -> Path:
     import pyarrow
     from pyarrow import parquet
 
+    def column(name: str, rows: list[JSONObject]) -> Any:
+        if name not in as_json:
+            return pyarrow.array([row[name] for row in rows])
+        texts = [[json.dumps(item, ensure_ascii=False) for item in row[name]] for row in rows]
+        return pyarrow.array(texts, pyarrow.list_(pyarrow.string())).cast(pyarrow.list_(pyarrow.json_()))
+
     target, writer = jsonl_path.with_suffix(PARQUET), None
-    for rows in _row_groups(jsonl_path):
-        table = pyarrow.table({name: _column([row[name] for row in rows], name in as_json) for name in rows[0]})
-        writer = writer or parquet.ParquetWriter(target, table.schema)
-        writer.write_table(table)
+    with jsonl_path.open("rb") as file:
+        while rows := list(map(json.loads, file.readlines(_ROW_GROUP_BYTES))):
+            table = pyarrow.table({name: column(name, rows) for name in rows[0]})
+            writer = writer or parquet.ParquetWriter(target, table.schema)
+            writer.write_table(table)
     assert writer is not None
     writer.close()
     return target
-
-
-def _column(values: list[Any], as_json: bool) -> Any:
-    import pyarrow
-
-    if not as_json:
-        return pyarrow.array(values)
-    texts = [[json.dumps(item, ensure_ascii=False) for item in items] for items in values]
-    return pyarrow.array(texts, pyarrow.list_(pyarrow.string())).cast(pyarrow.list_(pyarrow.json_()))
-
-
-def _row_groups(jsonl_path: Path) -> Iterator[list[JSONObject]]:
-    with jsonl_path.open("rb") as file:
-        while lines := file.readlines(_ROW_GROUP_BYTES):
-            yield list(map(json.loads, lines))
