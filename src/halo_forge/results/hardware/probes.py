@@ -207,11 +207,7 @@ def _read_text_or(path: Path, default: str) -> str:
 
 def nvidia_gpus() -> Sequence[Device]:
     """The NVIDIA GPUs of this machine; see `nvml_gpus`."""
-    try:
-        nvml = importlib.import_module("pynvml")
-    except ImportError as error:
-        raise NoDevices("nvidia-ml-py is not installed") from error
-    return nvml_gpus(nvml)
+    return nvml_gpus(importlib.import_module("pynvml"))
 
 
 def nvml_gpus(nvml: Any) -> Sequence[Device]:
