@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import json
+import threading
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 import halo_forge as hf
-from halo_forge.problems import load_problems
+from halo_forge.errors import UserError
+from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
-from halo_forge.training.exporting import sources
+from halo_forge.training.exporting import model, sources
+from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore
 from support.comparing import changed, result, write_result
 
@@ -55,7 +60,39 @@ def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> No
 def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, folder: str, count: int) -> None:
     problems = load_problems("demo-train", 3)
     RunPaths(tmp_path).plan.write_text(json.dumps({"test": [problems.problems[0].id]}))
-    assert sources.count_test_problems(problems, tmp_path / folder / "final.json") == count
+    assert sources.count_test_problems("demo-train", problems, tmp_path / folder / "final.json") == count
+
+
+@pytest.mark.parametrize(
+    ("prompts", "name", "problem_id", "count"),
+    [
+        ("demo", "demo", "a", 1),
+        ("demo.jsonl", "demo", "a", 0),
+        ("mbpp", "mbpp", "Mbpp/11", 1),
+        ("mbpp:train", "mbpp-train", "Mbpp/601", 0),
+        ("apps:test", "apps-test", "a", 1),
+    ],
+)
+def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_id: str, count: int) -> None:
+    problems = ProblemSet(name, prompts, (Problem(problem_id, "Print 1.", Language.PYTHON),))
+    assert sources.count_test_problems(prompts, problems, None) == count
+
+
+def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:
+    measured = result("run", [(1, 1)]).model_copy(update={"path": str(tmp_path / "run.jsonl")})
+    with pytest.raises(UserError, match="its samples beside it"):
+        sources._check_exportable(measured)
+    (tmp_path / "run.jsonl.samples.jsonl").touch()
+    sources._check_exportable(measured)
+
+
+def test_an_export_of_a_folder_names_ignored_keys_and_keeps_its_problem_file(tmp_path: Path) -> None:
+    file, events = tmp_path / "problems.jsonl", list[object]()
+    file.write_text(json.dumps({"prompt": "Write one().", "tests": "assert one() == 1", "timelimit": 9}))
+    spec = ExportSpec(sources=[tmp_path], format="grpo", output=file, overwrite=True)
+    with pytest.raises(UserError, match="which is an input"):
+        export_data(spec, events.append, threading.Event())
+    assert "timelimit" in str(events)
 
 
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:
@@ -78,3 +115,21 @@ def test_an_export_recognises_the_problems_of_a_verifier_that_only_compiles() ->
     counts = {judged.id: {"n": 1, "c": 1, "hash": judged.hash}}
     measured = changed(result("run", [(1, 1)], {"verifier": "mingw"}), problems=counts)
     assert sources._load_matching(measured, "demo-train", [judged.id]).problems == (judged,)
+
+
+def test_a_failed_model_export_does_not_block_its_folder(tmp_path: Path) -> None:
+    gguf = tmp_path / "m-IQ1_S.gguf"
+
+    def claim(**more: str) -> None:
+        identity = {"model_sha256": "a", "config_sha256": "b", "quantization": "IQ1_S", **more}
+        try:
+            model._claim_folder(tmp_path, identity, model._outputs(tmp_path, gguf), fresh=False)
+        finally:
+            (tmp_path / "run.lock").unlink()  # the lock lasts as long as this process
+
+    claim()
+    claim(imatrix_sha256="c")
+    gguf.write_bytes(b"GGUF")
+    claim(imatrix_sha256="c")
+    with pytest.raises(UserError, match="holds another export"):
+        claim()
