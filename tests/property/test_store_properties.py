@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -108,21 +108,22 @@ def test_any_bytes_are_a_line_or_a_value_error(line: bytes, data: st.DataObject)
 
 
 def test_both_readers_agree_on_any_value_of_any_field() -> None:
-    def found(read: Callable[[bytes], JudgedLine], line: object) -> str | None:
+    """msgspec parses no NaN, so the key "other" makes `JudgedLine.read` use its second reader."""
+
+    def found(line: object) -> str | None:
         try:
-            fields = read(json.dumps(line).encode())
+            return repr(JudgedLine.read(json.dumps(line).encode()))
         except ValueError:
             return None
-        return repr([getattr(fields, name) for name in JudgedLine.model_fields])
 
     judged = JudgedSample(Sample("p", 0, ""), Verdict("p", 0, Outcome.ACCEPTED, True), Times())
     good = json.loads(encode_judged(judged))
     odd = (None, True, -1, 1, 1.0, 1e15, -1e15, 2**70, float("nan"), "", "1", "\ud800", "stop", [], [1], [1.0], {})
-    lines = [{**good, name: value} for name in (*JudgedLine.model_fields, "unknown") for value in odd]
+    lines = [{**good, name: value} for name in (*JudgedLine.__struct_fields__, "unknown") for value in odd]
     lines += [{**good, "times": {name: value}} for name in (*good["times"], "unknown") for value in odd]
     lines += [{name: value for name, value in good.items() if name != missing} for missing in good]
     for line in lines:
-        assert found(JudgedLine.read, line) == found(JudgedLine.validated, line), line
+        assert found(line) == found({"other": float("nan"), **line}), line
 
 
 values = st.recursive(

@@ -6,16 +6,13 @@ character that they encode, because JSON cannot tell the two apart.
 
 from __future__ import annotations
 
-import functools
 import json
-import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
-from typing import Annotated, Any, Self, TypeVar, cast
+from typing import Annotated, Any, Self, TypeVar
 
 import msgspec
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
 from halo_forge.errors import SampleFileError
@@ -25,11 +22,10 @@ from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
 
 T = TypeVar("T")
 
-_SURROGATE = re.compile("[\ud800-\udfff]")  # half of a UTF-16 pair, which a server's JSON may contain alone
 _BUFFER_BYTES = 1 << 18  # the default holds only a few lines
 _MAX_S = 1e15  # more than any time in seconds; excludes infinities and NaN
-Count = Annotated[int, Field(ge=0), msgspec.Meta(ge=0)]
-Seconds = Annotated[float, Field(gt=-_MAX_S, lt=_MAX_S, allow_inf_nan=False), msgspec.Meta(gt=-_MAX_S, lt=_MAX_S)]
+Count = Annotated[int, msgspec.Meta(ge=0)]
+Seconds = Annotated[float, msgspec.Meta(gt=-_MAX_S, lt=_MAX_S)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,10 +106,8 @@ class PhaseSpans:
         return None if not seconds or min(seconds) < 0 else sum(seconds)
 
 
-class GeneratedLine(BaseModel):
+class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
     """A line of ``x.generated.jsonl``. Definitions: docs/reference/results.md."""
-
-    model_config = ConfigDict(strict=True, frozen=True, extra="ignore", defer_build=True)
 
     problem_id: str
     index: Count
@@ -138,32 +132,11 @@ class GeneratedLine(BaseModel):
 
     @classmethod
     def read(cls, raw: bytes) -> Self:
-        """An object with the fields of a line. Raises `ValueError` if the line does not match this model."""
-        try:
-            return cast("Self", _decoder(cls).decode(raw))
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            return cls.validated(raw)
-
-    @classmethod
-    def validated(cls, raw: bytes) -> Self:
-        """Parse and validate a JSON line with pydantic alone, without the faster msgspec that `read` tries first.
-
-        It decides whether a line that msgspec refused is valid, and gives the error message if it is not.
-        """
-        try:
-            return cls.model_validate_json(raw)
-        except ValidationError:
-            parsed = decode_line(raw)
-            without_surrogates, count = _SURROGATE.subn("?", json.dumps(parsed, ensure_ascii=False))
-            if not count:
-                raise
-
-        # Neither library parses a lone surrogate, but msgspec can convert what Python has parsed.
-        line = cls.model_validate_json(without_surrogates)
-        return line.model_copy(update=msgspec.structs.asdict(msgspec.convert(parsed, _decoder(cls).type)))
+        """The fields of a line. Raises `ValueError` if the line does not match this class."""
+        return decode_as(cls, raw)
 
 
-class JudgedLine(GeneratedLine):
+class JudgedLine(GeneratedLine, frozen=True, kw_only=True):
     """A line of ``x.samples.jsonl``. Definitions: docs/reference/results.md."""
 
     outcome: Outcome
@@ -191,19 +164,6 @@ _OPTIONAL_FIELDS = frozenset(
 )
 
 
-@functools.cache
-def _decoder(model: type[GeneratedLine]) -> msgspec.json.Decoder[Any]:
-    """A msgspec decoder for the fields of `model`, which is several times as fast as pydantic.
-
-    Speed matters, because a run reads all its lines before it resumes.
-    """
-    struct_fields: list[Any] = [
-        (name, field.rebuild_annotation(), msgspec.NODEFAULT if field.is_required() else field.default)
-        for name, field in model.model_fields.items()
-    ]
-    return msgspec.json.Decoder(msgspec.defstruct(model.__name__, struct_fields, kw_only=True))
-
-
 def phase_spans(times: Iterable[Times]) -> PhaseSpans:
     """The first start and the last end of each phase in each session. Memory use does not grow with the samples."""
     spans = PhaseSpans({}, {})
@@ -229,11 +189,7 @@ def read_samples_file(path: Path) -> Iterator[JudgedSample]:
             except ValueError as error:
                 if not raw.strip() or not raw.endswith(b"\n"):
                     continue
-                reason = str(error)
-                if isinstance(error, ValidationError):
-                    first_error = error.errors(include_url=False)[0]
-                    reason = f"{'.'.join(map(str, first_error['loc'])) or 'the line'}: {first_error['msg']}"
-                raise SampleFileError(f"{path}:{number}: not a judged sample: {reason}") from error
+                raise SampleFileError(f"{path}:{number}: not a judged sample: {error}") from error
             if seen.add_new(judged.sample.key):
                 yield judged
     except OSError as error:
@@ -285,7 +241,8 @@ def _field_values(part: Sample | Verdict | Times) -> JSONObject:
 
 
 def _encode_sample_line(model: type[GeneratedLine], values: JSONObject, times: Times) -> bytes:
-    written = {name: values[name] for name in model.model_fields if name != "times"} | {"times": _field_values(times)}
+    written = {name: values[name] for name in model.__struct_fields__ if name != "times"}
+    written["times"] = _field_values(times)
     if values["episode"] is not None:
         written["episode"] = asdict(values["episode"], dict_factory=_without_defaults)
     return encode_line(

@@ -202,7 +202,7 @@ def test_values_are_checked_as_they_are_read(tmp_path: Path, name: str, value: o
     path = tmp_path / "x.samples.jsonl"
     path.write_text(json.dumps(json.loads(judged_line(0)) | {name: value}) + "\n")
     says = r"times\.judged_at" if isinstance(value, dict) else name
-    with pytest.raises(SampleFileError, match=rf"x\.samples\.jsonl:1: not a judged sample: {says}"):
+    with pytest.raises(SampleFileError, match=rf"x\.samples\.jsonl:1: not a judged sample: .* at `\$\.{says}"):
         list(read_samples_file(path))
 
 

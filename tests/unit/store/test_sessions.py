@@ -214,7 +214,9 @@ def test_spans_survive_as_times() -> None:
 
 def test_a_line_has_every_field_of_a_sample_and_a_verdict_and_no_default_of_an_episode() -> None:
     own = {"times", "passed", "judge_revision"}
-    assert JudgedLine.model_fields.keys() - own == {field.name for kind in (Sample, Verdict) for field in fields(kind)}
+    assert set(JudgedLine.__struct_fields__) - own == {
+        field.name for kind in (Sample, Verdict) for field in fields(kind)
+    }
     judged = JudgedSample(episode(0, None), verdict(sample(0)), TIMES)
     steps = [
         {"text": "first", "calls": [{"id": "", "command": "ls", "output": "", "exit_code": 0}]},

@@ -378,7 +378,7 @@ def test_reading_is_strict_and_says_where(tmp_path: Path) -> None:
     path.write_bytes(judged_line(0) + b"\n" + judged_line(0, "second") + b"{}\n" + judged_line(1))
     reading = read_samples_file(path)
     assert next(reading).sample.text == "t"
-    with pytest.raises(SampleFileError, match=r"x\.samples\.jsonl:4: not a judged sample: problem_id: Field required"):
+    with pytest.raises(SampleFileError, match=r"x\.samples\.jsonl:4: not a judged sample: .* field `problem_id`"):
         next(reading)
     with pytest.raises(SampleFileError, match=r"cannot read .*No such file"):
         next(read_samples_file(tmp_path / "none"))
