@@ -52,7 +52,7 @@ class VerdictIndex:
         default_factory=lambda: defaultdict(lambda: (array("q"), array("q")))  # hashes, and their offsets
     )
 
-    def add(self, program: str | None, outcome: str, offset: int, judge_revision: int = JUDGE_REVISION) -> None:
+    def add(self, program: str | None, outcome: str, offset: int, judge_revision: int) -> None:
         """Record that the verdict for `program` is at `offset`. Only the first line for a program counts."""
         if program is None or outcome == Outcome.JUDGE_ERROR or judge_revision != JUDGE_REVISION:
             return
@@ -99,34 +99,27 @@ class StoredProgress:
                 self.session = session + 1
 
 
-Progress = StoredProgress  # alias for the name in earlier releases
-
-
 def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     """Read the files of a run that this process has locked, and repair them if necessary."""
     progress = StoredProgress()
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
     judge_errors = SampleKeys()
-    needs_rewrite = False
-    offset = end = 0
+    kept_bytes = 0  # the offset that the next verdict has after the repair
     for raw, line in decode_lines(files.samples, JudgedLine.read):
-        offset, end = end, end + len(raw)
         if line is None:
-            needs_rewrite = True  # a damaged line
             continue
         progress.advance_session(line.times)
         key = line.problem_id, line.index
         progress.add_ending(key, line.episode)
-        if line.outcome is Outcome.JUDGE_ERROR and line.error is not None:
-            needs_rewrite = True  # the server returned no text, so drop the line and generate the sample again
-        elif line.outcome is Outcome.JUDGE_ERROR:
-            judge_errors.add(key)
-        elif not progress.judged.add_new(key):
-            needs_rewrite = True  # a duplicate line
-        else:
-            progress.verdicts.add(line.program, line.outcome, offset, line.judge_revision)
+        if line.outcome is Outcome.JUDGE_ERROR:
+            if line.error is None:  # otherwise the server returned no text, and the sample is generated again
+                judge_errors.add(key)
+        elif progress.judged.add_new(key):
+            progress.verdicts.add(line.program, line.outcome, kept_bytes, line.judge_revision)
             on_verdict(key, line.outcome, line.wall_s)
+            kept_bytes += len(raw)
+
     for generated in intact_lines(files.generated, decode_generated):
         progress.advance_session(generated.times)
         progress.add_ending(generated.sample.key, generated.sample.episode)
@@ -135,9 +128,9 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     if unjudged := judge_errors - progress.judged:  # these are judged again
         _requeue(files, unjudged - progress.waiting)
         progress.waiting |= unjudged
-    if needs_rewrite or judge_errors:
-        progress.verdicts = VerdictIndex()  # the offsets change, so `_valid_lines` fills it again
-        disk.atomic_write(files.samples, _valid_lines(files, SampleKeys(progress.judged), progress.verdicts))
+
+    if files.samples.exists() and files.samples.stat().st_size > kept_bytes:
+        disk.atomic_write(files.samples, _valid_lines(files))
     return progress
 
 
@@ -194,16 +187,12 @@ def _requeue(files: RunFiles, keys: Iterable[SampleKey]) -> None:
                 generated.append(encode_generated(GeneratedSample(judged.sample, times)))
 
 
-def _valid_lines(files: RunFiles, remaining: SampleKeys, verdicts: VerdictIndex) -> Iterator[bytes]:
-    """The first line without a judge error for each sample in `remaining`. Records its new offset in `verdicts`."""
-    offset = 0
+def _valid_lines(files: RunFiles) -> Iterator[bytes]:
+    """The first line with a verdict for each sample: no judge errors, and no damaged or repeated lines."""
+    seen = SampleKeys()
     for raw, line in decode_lines(files.samples, JudgedLine.read):
-        if line is None or line.outcome is Outcome.JUDGE_ERROR or (line.problem_id, line.index) not in remaining:
-            continue
-        remaining.discard((line.problem_id, line.index))
-        verdicts.add(line.program, line.outcome, offset, line.judge_revision)
-        offset += len(raw)
-        yield raw
+        if line is not None and line.outcome is not Outcome.JUDGE_ERROR and seen.add_new((line.problem_id, line.index)):
+            yield raw
 
 
 @dataclass(frozen=True, slots=True)
