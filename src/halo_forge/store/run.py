@@ -122,11 +122,28 @@ class RunStore:
         with disk.store_errors(output):
             files.require_regular_files()
             output.parent.mkdir(parents=True, exist_ok=True)
-            lock, requested = _lock_run(files, requested, fresh, reconcile, rejudge, renamed or {}, continues)
+            if not fresh:  # check before locking too, so that a refused run creates no files
+                resumed_identity(files, requested, reconcile)
+
+            lock = disk.lock(files.run)
             try:
+                resumed = None if fresh else resumed_identity(files, requested, reconcile)
+                _back_up_outdated(files, is_new=resumed is None)
+                identity = requested if resumed is None else resumed
+
+                # The identity is written after these steps, so that old verdicts never appear under a new one.
+                if resumed is not None and rejudge:
+                    for try_files in (*files.of_all_tries(), files):
+                        requeue_judged(try_files)
+                        rename_waiting(try_files, renamed or {})
+                if continues is not None:  # after a crash, these episodes just end again
+                    identity = _continue_episodes(files, identity, continues)
+                if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
+                    lock = _replace_identity(files, identity, lock)
+
                 if retry_refused:
-                    reopen(files, requested, is_refused)
-                return cls(files, lock, requested, resume(files, on_verdict or (lambda *_: None)))
+                    reopen(files, identity, is_refused)
+                return cls(files, lock, identity, resume(files, on_verdict or (lambda *_: None)))
             except BaseException:
                 disk.unlock(lock)
                 raise
@@ -317,46 +334,19 @@ class RunStore:
             raise ValueError("the store is closed")
 
 
-def _lock_run(
-    files: RunFiles,
-    identity: JSONObject,
-    fresh: bool,
-    reconcile: Reconcile,
-    rejudge: bool,
-    renamed: Mapping[str, str],
-    continues: SampleFilter | None,
-) -> tuple[int, JSONObject]:
-    """Lock the run and make sure that its identity is on disk. Returns the lock and the identity."""
-    if not fresh:
-        resumed_identity(files, identity, reconcile)  # check before locking too, so that a refused run creates no files
-    lock = disk.lock(files.run)
-    try:
-        resumed = None if fresh else resumed_identity(files, identity, reconcile)
-        if resumed is not None and not any(map(disk.has_content, (files.samples, files.generated, files.steps))):
-            # The texts were deleted, or there never were any. Later tries and measurements must not pass to new ones.
-            if files.tries.exists():
-                disk.back_up(files, [files.tries])
-            if files.hardware.exists():
-                disk.remove(files.hardware)
-
-        if resumed is None:  # a new run, or --fresh
-            # The identity stays in place until it is replaced, so that samples are never stored with another identity.
-            # The trackers file is moved first, so that no tracker ever receives another run's samples.
-            texts = [files.tries, files.samples, files.generated, files.steps]
-            disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems, files.pending])
-            resumed = identity
-        elif rejudge:  # before the new identity is written, so that old verdicts never appear under it
-            for try_files in (*files.of_all_tries(), files):
-                requeue_judged(try_files)
-                rename_waiting(try_files, renamed)
-        elif resumed == read_identity(files):  # an ordinary resume, so nothing has to be written
-            return lock, resumed
-        if continues is not None:  # also before the identity is written: after a crash, these episodes just end again
-            resumed = _continue_episodes(files, resumed, continues)
-        return _replace_identity(files, resumed, lock), resumed
-    except BaseException:
-        disk.unlock(lock)
-        raise
+def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
+    """Move the files away that must not pass to the samples of this session. The run has to be locked."""
+    texts = (files.samples, files.generated, files.steps)
+    if is_new:  # also with --fresh
+        # The identity stays in place until it is replaced, so that samples are never stored with another identity.
+        # The trackers file is moved first, so that no tracker ever receives another run's samples.
+        others = (files.hardware, files.result, files.problems, files.pending)
+        disk.back_up(files, [files.trackers, files.tries, *texts, *others])
+    elif not any(map(disk.has_content, texts)):  # the texts were deleted, or there never were any
+        if files.tries.exists():
+            disk.back_up(files, [files.tries])
+        if files.hardware.exists():
+            disk.remove(files.hardware)
 
 
 def _continue_episodes(files: RunFiles, identity: JSONObject, continues: SampleFilter) -> JSONObject:
