@@ -20,7 +20,7 @@ from typing import NamedTuple
 from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import count_samples, fingerprint, read_samples
-from halo_forge.store import read_samples_file
+from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.types import SampleKey
 
 _READ_BLOCK_BYTES = 1 << 20
@@ -96,12 +96,10 @@ class CountedSamples:
 
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:
     """The key of a sample in the run's file `judged` that is missing or different in `path`, if there is one."""
-    if not judged.exists():
-        return None
     problem_ids = {problem.id for problem in problems.problems}
     judged_text_hashes = {
         (sys.intern(stored.sample.problem_id), stored.sample.index): hash((stored.sample.form, stored.sample.text))
-        for stored in read_samples_file(judged)
+        for stored in intact_lines(judged, decode_judged)
         if stored.sample.problem_id in problem_ids
     }
     if not judged_text_hashes:

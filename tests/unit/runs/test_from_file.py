@@ -196,3 +196,10 @@ def test_a_judged_sample_that_the_file_has_lost_counts_as_changed() -> None:
         refusal(run, samples_file="r.samples.jsonl")
         == "--output would replace r.samples.jsonl, which is an input; choose another --output"
     )
+
+
+def test_a_damaged_verdict_is_replaced_also_if_the_file_has_grown() -> None:
+    run(samples_file="s.jsonl")
+    Path("r.samples.jsonl").write_bytes(b"\0" + Path("r.samples.jsonl").read_bytes())
+    write_lines("s.jsonl", SAMPLES * 2)
+    assert passes(run(samples_file="s.jsonl")[0]) == {"a": (2, 2), "b": (4, 2)}
