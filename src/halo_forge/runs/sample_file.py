@@ -21,7 +21,7 @@ from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import count_samples, fingerprint, read_samples
 from halo_forge.store.lines import decode_judged, intact_lines
-from halo_forge.types import SampleKey
+from halo_forge.types import Sample, SampleKey
 
 _READ_BLOCK_BYTES = 1 << 20
 
@@ -97,18 +97,24 @@ class CountedSamples:
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:
     """The key of a sample in the run's file `judged` that is missing or different in `path`, if there is one."""
     problem_ids = {problem.id for problem in problems.problems}
-    judged_text_hashes = {
-        (sys.intern(stored.sample.problem_id), stored.sample.index): hash((stored.sample.form, stored.sample.text))
+    judged_hashes = {
+        (sys.intern(stored.sample.problem_id), stored.sample.index): _content_hash(stored.sample)
         for stored in intact_lines(judged, decode_judged)
         if stored.sample.problem_id in problem_ids
     }
-    if not judged_text_hashes:
+    if not judged_hashes:
         return None
     for sample in read_samples(path, problems):
-        text_hash = hash((sample.form, sample.text))
-        if judged_text_hashes.pop(sample.key, text_hash) != text_hash:
+        content = _content_hash(sample)
+        if judged_hashes.pop(sample.key, content) != content:
             return sample.key
-    return next(iter(judged_text_hashes), None)  # a judged sample that the file no longer has
+    return next(iter(judged_hashes), None)  # a judged sample that the file no longer has
+
+
+def _content_hash(sample: Sample) -> int:
+    """Covers what a verdict or a number of the result depends on."""
+    tokens = sample.n_tokens, sample.prompt_tokens, sample.think_tokens
+    return hash((sample.form, sample.text, sample.finish_reason, tokens))
 
 
 def _state(path: str) -> _FileStat | str | None:

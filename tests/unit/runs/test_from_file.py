@@ -203,3 +203,10 @@ def test_a_damaged_verdict_is_replaced_also_if_the_file_has_grown() -> None:
     Path("r.samples.jsonl").write_bytes(b"\0" + Path("r.samples.jsonl").read_bytes())
     write_lines("s.jsonl", SAMPLES * 2)
     assert passes(run(samples_file="s.jsonl")[0]) == {"a": (2, 2), "b": (4, 2)}
+
+
+def test_other_token_counts_or_another_finish_reason_are_a_change() -> None:
+    run(samples_file="s.jsonl")
+    for keys in ({"n_tokens": 5}, {"prompt_tokens": 5}, {"think_tokens": 5}, {"finish_reason": "error"}):
+        write_lines("s.jsonl", [sample | keys for sample in SAMPLES])
+        assert changed_sample("s.jsonl", load_problems("p.jsonl"), Path("r.samples.jsonl")) == ("b", 0)
