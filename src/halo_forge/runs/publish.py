@@ -120,7 +120,8 @@ def publish(
     """Write the `lines` of ``--results-jsonl``, log to the trackers and write the report, each only if requested."""
     path = Path(result.path)
     if outputs.sample_results is not None:
-        atomic_write(outputs.sample_results, (json.dumps(line).encode() + b"\n" for line in lines))
+        texts = (json.dumps(line, default=str) + "\n" for line in lines)  # a row of Parquet may have a date
+        atomic_write(outputs.sample_results, map(str.encode, texts))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
     if trackers and (result.total_missing or result.total_unscored):
         listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))

@@ -5,8 +5,11 @@ from __future__ import annotations
 import hashlib
 import os
 import threading
+from datetime import date
 from pathlib import Path
 
+import pyarrow
+import pyarrow.parquet
 import pytest
 
 from halo_forge.errors import SampleFileError
@@ -210,3 +213,9 @@ def test_other_token_counts_or_another_finish_reason_are_a_change() -> None:
     for keys in ({"n_tokens": 5}, {"prompt_tokens": 5}, {"think_tokens": 5}, {"finish_reason": "error"}):
         write_lines("s.jsonl", [sample | keys for sample in SAMPLES])
         assert changed_sample("s.jsonl", load_problems("p.jsonl"), Path("r.samples.jsonl")) == ("b", 0)
+
+
+def test_a_date_in_a_table_of_samples_becomes_text_in_their_results() -> None:
+    pyarrow.parquet.write_table(pyarrow.Table.from_pylist([SAMPLES[1] | {"day": date(2025, 1, 31)}]), "s.parquet")
+    run(samples_file="s.parquet", results_jsonl=True)
+    assert [(line["day"], line["passed"]) for line in read_lines("s_results.jsonl")] == [("2025-01-31", True)]
