@@ -220,13 +220,14 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     if user_path is None or user_path == "-":
         return Path("results", f"{name}.json")
     path = Path(user_path)
+    if str(user_path).endswith("/") or not path.name:  # "." has no name
+        return path / f"{name}.json"
+
     is_device = os.path.exists(path) and not (path.is_file() or path.is_dir())  # such as /dev/null; refused later
-    has_name = path.name != ""  # "." and "/" have none
-    needs_extension = has_name and not path.suffix and not is_device
-    file = path.with_name(f"{path.name}.json") if needs_extension else path
-    if has_name and os.path.exists(file.with_name(f"{result_name(file)}.run.json")):
-        return file  # a run is stored there, so resume it, even if a directory of the same name exists by now
-    return path / f"{name}.json" if _is_folder(str(user_path)) else file
+    file = path if path.suffix or is_device else path.with_name(f"{path.name}.json")
+    has_run = os.path.exists(file.with_name(f"{result_name(file)}.run.json"))
+    # A stored run is resumed, even if a directory of the same name exists by now.
+    return path / f"{name}.json" if os.path.isdir(path) and not has_run else file
 
 
 def declare_named_output(spec: RunSpec) -> None:

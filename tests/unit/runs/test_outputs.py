@@ -32,6 +32,7 @@ pytestmark = pytest.mark.usefixtures("folder")
         (".", "name.json"),
         ("folder", "folder/name.json"),
         ("started", "started.json"),
+        ("started/", "started/name.json"),
         ("pipe", "pipe"),
     ],
 )
