@@ -23,7 +23,8 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
     from halo_forge.solvers.program.solver import ProgramSolver
 
     program = read_program(str(spec.agent_program))
-    paths_with_tests = [name for name in (spec.prompts, spec.output or "results") if isinstance(name, str)]
+    output = "results" if spec.output in (None, "-") else spec.output
+    paths_with_tests = [name for name in (spec.prompts, output) if isinstance(name, str)]
     installation = find_installation(program, paths_with_tests)
     max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
     settings = AgentSettings(

@@ -114,7 +114,9 @@ def test_the_users_temperature_overrides_that_of_a_configuration(chosen: float |
     assert choose_solver(run_spec, Events()).sampling(run_spec.sampling_settings()).temperature == used
 
 
-@pytest.mark.parametrize(("max_steps", "output", "hidden"), [(None, None, "results"), (3, "r.json", "r.json")])
+@pytest.mark.parametrize(
+    ("max_steps", "output", "hidden"), [(None, None, "results"), (3, "r.json", "r.json"), (3, "-", "results")]
+)
 def test_an_agent_program_is_identified_and_must_not_see_the_tests(
     monkeypatch: pytest.MonkeyPatch, max_steps: int | None, output: str | None, hidden: str
 ) -> None:
