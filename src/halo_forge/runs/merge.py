@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.files import stem
-from halo_forge.errors import ProblemFileError, ResultFileError, pluralise, quote_path
+from halo_forge.errors import ProblemFileError, ResultFileError, StoreError, pluralise, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import load_problems
@@ -34,7 +34,7 @@ from halo_forge.runs.resume import FINGERPRINT
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import EARLIER_TIMES, differences, different_run, join_differences, read_identity
+from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
 from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
 from halo_forge.types import JSONObject
@@ -121,7 +121,8 @@ def merge(
     with store_errors(merged):
         stored = read_identity(files)
     if stored is not None and (changes := run_differences(stored, identity)):
-        raise different_run(files, changes)
+        what = f"{files.run} belongs to a run with other settings ({join_differences(changes)})"
+        raise StoreError(f"{what}; choose another --output")
 
     cost = shards[0].result.cost
     prices = None if cost is None else cost.prices

@@ -23,7 +23,6 @@ from support.running import (
     Events,
     FakeEngine,
     change_problems,
-    other_run,
     passes,
     plan,
     problem,
@@ -164,7 +163,9 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal(merged, "others") == "there is no result of a run with --shard I/N"
     assert refusal(merged, one) == "of 2 parts, these are missing: 2; name the results of all"
     assert refusal(merged, output=one).startswith("--output would replace parts/1.")
-    assert refusal(merged, output="r.json") == other_run("sampling.seed: 1 there, 0 now")
+    assert refusal(merged, output="r.json") == (
+        "r.run.json belongs to a run with other settings (sampling.seed: 1 there, 0 now); choose another --output"
+    )
     assert refusal(merged, output="p.jsonl").startswith("--output would replace p.jsonl")
     assert refusal(merged, output="x.json", html="x.json").startswith("--html and --output would both write")
 
