@@ -37,6 +37,7 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
 from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
+from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
@@ -74,14 +75,18 @@ class _ShardResult:
         for nth, later in result.later_tries.items():
             if later.samples and not files.of_try(result.feedback, nth).samples.exists():
                 raise ResultFileError(f"{path} lacks its later tries in {files.tries.name}; copy all files of the run")
-        if result.total_missing:
-            raise ResultFileError(
-                f"{path} is not complete: {result.total_missing} samples are missing; {_RESUME_ADVICE}"
-            )
+        if missing := result.total_missing:
+            raise ResultFileError(f"{path} is not complete: {missing} samples are missing; {_RESUME_ADVICE}")
+
         try:
             ids = tuple(parse_stored(decode_line(line)).id for line in read_lines(files.problems))
         except ValueError:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
+        # A copy may have been cut off, or --rejudge may have been stopped, since the result was written.
+        stored = Scope(frozenset(ids), result.setting("samples")).count(peek(files).judged)
+        if stored < result.samples.total:
+            what = f"{path} counts {pluralise(result.samples.total, 'verdict')}, and its files have {stored}"
+            raise ResultFileError(f"{what}; copy all files of the run, or {_RESUME_ADVICE}")
         return cls(result, path, files, identity, ids, number, count)
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:

@@ -200,6 +200,8 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal_after("parts/2.run.json", "model", "fingerprint", to={"digest": "y"}) == (
         f"{mismatch}its server had other weights: Ollama's digest of the model differs"
     )
+    write_lines("parts/2.samples.jsonl", read_lines("parts/2.samples.jsonl")[:1])
+    assert refusal(merged).startswith(f"{two} counts 2 verdicts, and its files have 1; copy all files of the run, or")
     Path("parts/2.problems.jsonl").unlink()
     assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"
 
