@@ -23,7 +23,6 @@ from halo_forge.results.hardware.session import decode_session, encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import instance_ids
-from halo_forge.results.tries import tries_of
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.identity import combined_model, load_time, problem_hashes, run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
@@ -38,6 +37,7 @@ from halo_forge.store.identity import EARLIER_TIMES, differences, join_differenc
 from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
 from halo_forge.store.resume import peek
+from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
@@ -52,7 +52,7 @@ class _ShardResult:
     path: str  # its file, quoted for messages
     files: RunFiles
     identity: JSONObject  # of its run, which may have more samples than the result
-    ids: tuple[str, ...]  # the problems that the result covers
+    scope: Scope  # the samples that the result covers
     number: int
     count: int  # the total number of shards
 
@@ -79,23 +79,26 @@ class _ShardResult:
             raise ResultFileError(f"{path} is not complete: {missing} samples are missing; {_RESUME_ADVICE}")
 
         try:
-            ids = tuple(parse_stored(decode_line(line)).id for line in read_lines(files.problems))
+            ids = {parse_stored(decode_line(line)).id for line in read_lines(files.problems)}
         except ValueError:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
+        scope = Scope(ids, result.setting("samples"))
+
         # A copy may have been cut off, or --rejudge may have been stopped, since the result was written.
-        stored = Scope(frozenset(ids), result.setting("samples")).count(peek(files).judged)
-        if stored < result.samples.total:
+        if (stored := scope.count(peek(files).judged)) < result.samples.total:
             what = f"{path} counts {pluralise(result.samples.total, 'verdict')}, and its files have {stored}"
             raise ResultFileError(f"{what}; copy all files of the run, or {_RESUME_ADVICE}")
-        return cls(result, path, files, identity, ids, number, count)
+        return cls(result, path, files, identity, scope, number, count)
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:
         """Copy this shard's judged samples into the merged run `store`, and if `timed` their times and hardware."""
-        scope = Scope(frozenset(self.ids), self.result.setting("samples"))
         sessions = intact_lines(self.files.hardware, lambda line: decode_session(decode_line(line)))
         hardware = map(encode_session, sessions) if timed and self.result.hardware is not None else ()
-        store.add_run(scope.of(read_samples_file(self.files.samples), timed=timed), hardware)
-        for number, tries in groupby(tries_of(self.result, self.files), itemgetter(0)):
+        store.add_run(self.scope.of(read_samples_file(self.files.samples), timed=timed), hardware)
+
+        first_tries = self.scope.of(read_samples_file(self.files.samples))
+        all_tries = read_tries(self.files, self.result.feedback, self.result.max_tries, first_tries)
+        for number, tries in groupby(all_tries, itemgetter(0)):
             if number > 1:  # the first tries were added above
                 store.add_try(self.result.feedback, number, (judged for _, judged in tries))
 
@@ -225,15 +228,14 @@ def _summary_settings(shard: _ShardResult) -> dict[str, Any]:
 def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener: Listener) -> ProblemSet:
     """The problems of all shards, in the order of the whole set. Those that did not fit the context are in no shard."""
     advice = "name the set that was judged with --prompts"
+    judged = {name: shard.identity["problems"]["hashes"][name] for shard in shards for name in shard.scope.problems}
     try:
-        ids = [name for shard in shards for name in shard.ids]
-        problems = load_problems(source, shuffle=shards[0].result.setting("shard", "shuffle"), only=ids)
+        problems = load_problems(source, shuffle=shards[0].result.setting("shard", "shuffle"), only=list(judged))
     except ProblemFileError as error:
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
 
     verifier = shards[0].identity["verifier"]
     problems = adapt_to_verifier(in_language_of(verifier, problems), verifier, listener)
-    judged = {name: shard.identity["problems"]["hashes"][name] for shard in shards for name in shard.ids}
     if any(problem.hash != judged.get(problem.id) for problem in problems.problems):
         raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
     return problems
@@ -252,8 +254,9 @@ def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult]) ->
 
 def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult], store: RunStore) -> ProblemSet:
     """Mark the problems without a sample. Their shard is complete, so its machine could not judge them."""
-    unsampled = {problem.id for problem in problems.problems} - {problem_id for problem_id, _ in store.judged_keys}
-    faults = {name: f"see {shard.path}" for shard in shards for name in unsampled.intersection(shard.ids)}
+    judgeable = {problem.id for problem in problems.problems if problem.fault is None}
+    unsampled = judgeable - {problem_id for problem_id, _ in store.judged_keys}
+    faults = {name: f"see {shard.path}" for shard in shards for name in unsampled.intersection(shard.scope.problems)}
     return mark_unjudgeable(problems, faults, allow_all=True)
 
 

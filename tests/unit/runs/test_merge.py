@@ -254,3 +254,20 @@ def test_a_shard_in_which_no_problem_can_be_judged_is_merged_too(
     assert [part.unscored for part in run_shards()] == [2, 0]
     result = merged()
     assert (passes(result), result.unscored, result.missing) == ({"b": (2, 1)}, 2, 0)
+
+
+def test_later_tries_are_merged_also_if_the_result_shortens_an_id(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(Path.cwd()))
+    names = [str(Path.cwd() / name) for name in "ab"]
+    write_problems(names)
+    write_answers(**dict.fromkeys(names, (NO_CODE,)))
+    run_shards(samples=1, tries=2)
+    later = merged().later_tries[2]
+    assert (later.samples, later.missing) == (2, 0)
+
+
+def test_a_fault_of_the_problem_file_keeps_its_reason() -> None:
+    write_lines("p.jsonl", [problem("a"), problem("b", cases=[{"expected_output": "\ud800"}])])
+    whole, _ = run()
+    run_shards()
+    assert (whole.unscored, merged().warnings) == (2, whole.warnings)
