@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import threading
 from collections.abc import Iterable, Iterator
@@ -27,6 +26,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
+from halo_forge.store.ownership import read_document
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
@@ -41,8 +41,8 @@ def _model_of_run(samples: Path) -> str | None:
         return None
     for suffix in (".json", ".run.json"):
         sibling = samples.with_name(samples.name.removesuffix(_SAMPLES_SUFFIX) + suffix)
-        with contextlib.suppress(OSError, ValueError, RecursionError):
-            match json.loads(sibling.read_bytes()) if sibling.is_file() else None:
+        with contextlib.suppress(OSError, ValueError):
+            match read_document(sibling):
                 case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:
                     return name
     return None
