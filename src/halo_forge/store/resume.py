@@ -52,7 +52,7 @@ class VerdictIndex:
         default_factory=lambda: defaultdict(lambda: (array("q"), array("q")))  # hashes, and their offsets
     )
 
-    def add(self, program: str | None, outcome: str, offset: int, judge_revision: int) -> None:
+    def add(self, program: str | None, outcome: str, offset: int, judge_revision: int = JUDGE_REVISION) -> None:
         """Record that the verdict for `program` is at `offset`. Only the first line for a program counts."""
         if program is None or outcome == Outcome.JUDGE_ERROR or judge_revision != JUDGE_REVISION:
             return
