@@ -7,6 +7,7 @@ If the process is killed inside any of these functions, the next process can con
 from __future__ import annotations
 
 import errno
+import hashlib
 import os
 import shutil
 import struct
@@ -176,7 +177,7 @@ def _is_listed_as_locked(file: os.stat_result) -> bool:
 
 def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
     """Replace the content of `path` atomically: a reader finds either the old or the new content, complete."""
-    temporary = path.with_name(f".{os.urandom(8).hex()}.tmp")  # a fixed name could be that of a user's file
+    temporary = path.with_name(f"{_temporary_prefix(path)}{os.urandom(8).hex()}.tmp")
     with store_errors(path):
         try:
             with temporary.open("xb") as file:
@@ -189,6 +190,20 @@ def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
                 temporary.unlink()
             raise
         _sync_entry(path)
+
+
+def _temporary_prefix(path: Path) -> str:
+    """The start of the names of the temporary files for `path`. A plainer name could be that of a user's file."""
+    return f".{hashlib.sha256(os.fsencode(path.name)).hexdigest()[:16]}-"
+
+
+def remove_temporary(files: RunFiles) -> None:
+    """Remove what a kill during `atomic_write` has left of the files of a locked run."""
+    prefixes = tuple(map(_temporary_prefix, files.all()))
+    with suppress(OSError):  # the folder may be read-only
+        for name in os.listdir(files.run.parent):
+            if name.startswith(prefixes):
+                files.run.with_name(name).unlink()
 
 
 def remove(path: Path) -> None:

@@ -128,6 +128,7 @@ class RunStore:
             lock = disk.lock(files.run)
             try:
                 resumed = None if fresh else resumed_identity(files, requested, reconcile)
+                disk.remove_temporary(files)
                 _back_up_outdated(files, is_new=resumed is None)
                 identity = requested if resumed is None else resumed
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import StoreError
+from halo_forge.store import RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.ownership import Output, declare, document_with, lines_with, set_aside_from
 
@@ -72,3 +73,19 @@ def test_a_temporary_file_replaces_nothing() -> None:
     Path("x.tmp").write_text("mine")
     atomic_write(Path("x"), [b"new"])
     assert {path.name: path.read_text() for path in Path().iterdir()} == {"x": "new", "x.tmp": "mine"}
+
+
+def test_opening_a_run_removes_the_temporary_files_that_a_kill_has_left_of_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    def hidden() -> set[Path]:
+        return set(Path().glob(".*"))
+
+    def leave_temporary(name: str) -> set[Path]:
+        with monkeypatch.context() as patch:
+            patch.setattr("os.replace", lambda source, target: None)  # as if killed just before it
+            atomic_write(Path(name), [b"text"])
+        return hidden()
+
+    of_another_run = leave_temporary("y.samples.jsonl")
+    assert leave_temporary("x.samples.jsonl") > of_another_run
+    RunStore.open(Path("x.json"), {}).close()
+    assert hidden() == of_another_run
