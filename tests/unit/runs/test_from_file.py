@@ -5,8 +5,11 @@ from __future__ import annotations
 import hashlib
 import os
 import threading
+from datetime import date
 from pathlib import Path
 
+import pyarrow
+import pyarrow.parquet
 import pytest
 
 from halo_forge.errors import SampleFileError
@@ -196,3 +199,23 @@ def test_a_judged_sample_that_the_file_has_lost_counts_as_changed() -> None:
         refusal(run, samples_file="r.samples.jsonl")
         == "--output would replace r.samples.jsonl, which is an input; choose another --output"
     )
+
+
+def test_a_damaged_verdict_is_replaced_also_if_the_file_has_grown() -> None:
+    run(samples_file="s.jsonl")
+    Path("r.samples.jsonl").write_bytes(b"\0" + Path("r.samples.jsonl").read_bytes())
+    write_lines("s.jsonl", SAMPLES * 2)
+    assert passes(run(samples_file="s.jsonl")[0]) == {"a": (2, 2), "b": (4, 2)}
+
+
+def test_other_token_counts_or_another_finish_reason_are_a_change() -> None:
+    run(samples_file="s.jsonl")
+    for keys in ({"n_tokens": 5}, {"prompt_tokens": 5}, {"think_tokens": 5}, {"finish_reason": "error"}):
+        write_lines("s.jsonl", [sample | keys for sample in SAMPLES])
+        assert changed_sample("s.jsonl", load_problems("p.jsonl"), Path("r.samples.jsonl")) == ("b", 0)
+
+
+def test_a_date_in_a_table_of_samples_becomes_text_in_their_results() -> None:
+    pyarrow.parquet.write_table(pyarrow.Table.from_pylist([SAMPLES[1] | {"day": date(2025, 1, 31)}]), "s.parquet")
+    run(samples_file="s.parquet", results_jsonl=True)
+    assert [(line["day"], line["passed"]) for line in read_lines("s_results.jsonl")] == [("2025-01-31", True)]

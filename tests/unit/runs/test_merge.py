@@ -23,7 +23,6 @@ from support.running import (
     Events,
     FakeEngine,
     change_problems,
-    other_run,
     passes,
     plan,
     problem,
@@ -164,7 +163,9 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal(merged, "others") == "there is no result of a run with --shard I/N"
     assert refusal(merged, one) == "of 2 parts, these are missing: 2; name the results of all"
     assert refusal(merged, output=one).startswith("--output would replace parts/1.")
-    assert refusal(merged, output="r.json") == other_run("sampling.seed: 1 there, 0 now")
+    assert refusal(merged, output="r.json") == (
+        "r.run.json belongs to a run with other settings (sampling.seed: 1 there, 0 now); choose another --output"
+    )
     assert refusal(merged, output="p.jsonl").startswith("--output would replace p.jsonl")
     assert refusal(merged, output="x.json", html="x.json").startswith("--html and --output would both write")
 
@@ -199,6 +200,8 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal_after("parts/2.run.json", "model", "fingerprint", to={"digest": "y"}) == (
         f"{mismatch}its server had other weights: Ollama's digest of the model differs"
     )
+    write_lines("parts/2.samples.jsonl", read_lines("parts/2.samples.jsonl")[:1])
+    assert refusal(merged).startswith(f"{two} counts 2 verdicts, and its files have 1; copy all files of the run, or")
     Path("parts/2.problems.jsonl").unlink()
     assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"
 
@@ -251,3 +254,20 @@ def test_a_shard_in_which_no_problem_can_be_judged_is_merged_too(
     assert [part.unscored for part in run_shards()] == [2, 0]
     result = merged()
     assert (passes(result), result.unscored, result.missing) == ({"b": (2, 1)}, 2, 0)
+
+
+def test_later_tries_are_merged_also_if_the_result_shortens_an_id(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(Path.cwd()))
+    names = [str(Path.cwd() / name) for name in "ab"]
+    write_problems(names)
+    write_answers(**dict.fromkeys(names, (NO_CODE,)))
+    run_shards(samples=1, tries=2)
+    later = merged().later_tries[2]
+    assert (later.samples, later.missing) == (2, 0)
+
+
+def test_a_fault_of_the_problem_file_keeps_its_reason() -> None:
+    write_lines("p.jsonl", [problem("a"), problem("b", cases=[{"expected_output": "\ud800"}])])
+    whole, _ = run()
+    run_shards()
+    assert (whole.unscored, merged().warnings) == (2, whole.warnings)
