@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.models.directories import Checkpoint, resolve
@@ -32,7 +31,7 @@ from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.learned import learned_at, record_learned
-from halo_forge.runs.spec import RunSettings, RunSpec, TrainingRunSpec
+from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import encode_document
@@ -196,18 +195,8 @@ _FALLBACK_ENGINE = "transformers"
 _K_VALUES = (1, 5, 8, 10)  # the values of k for which pass@k is reported
 
 
-def k_values(sampling: Sampling) -> list[int]:
-    return [*(k for k in _K_VALUES if k < sampling.samples), sampling.samples]
-
-
-def _first_round(sampling: Sampling, rounds: Rounds | None) -> Sampling:
-    """The samples that every problem gets, and that the result covers."""
-    return sampling if rounds is None else Sampling(min(rounds.first().values()), sampling.temperature)
-
-
-def _explicit_agent(settings: RunSettings) -> dict[str, Any]:
-    """Set `agent` explicitly, so that a phase does not infer it from its own problems."""
-    return settings.given() | {"agent": settings.is_agent}
+def k_values(samples: int) -> list[int]:
+    return [*(k for k in _K_VALUES if k < samples), samples]
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,11 +219,6 @@ class PhaseRunner:
     as_gguf: Callable[[Path], AbstractContextManager[Path]] | None = None
     base_results: Sequence[Path] = ()
     allow_in_process: bool = False
-
-    @property
-    def calls_tools(self) -> bool:
-        """Whether the student is sampled as an agent that calls tools."""
-        return self.as_gguf is not None
 
     def sample(
         self,
@@ -262,14 +246,13 @@ class PhaseRunner:
             PhaseFailed: samples are missing or not judged; `listener` was told why.
             Cancelled: the run was stopped.
         """
-        stored_identity = read_identity(RunFiles.of(output))
-        rejudge = self.rejudges_earlier and stored_identity is not None and stored_identity.get("format") != FORMAT
-        if rejudge:
-            output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
-        if is_complete(output, allow_unjudged=for_training):
+        if self._is_done(output):
             return
 
-        settings = _explicit_agent(self.plan.settings)
+        stored_identity = read_identity(RunFiles.of(output))
+        settings = self.plan.settings.given() | {"prompts": prompts, "only": ids, "seed": seed}
+        settings["temperature"] = sampling.temperature
+        settings["model_name"] = self._model_name(model, stored_identity)
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if one_try:
             settings["tries"] = None
@@ -277,25 +260,9 @@ class PhaseRunner:
             settings |= FOR_OTHER_LANGUAGE
         if stored_identity is None and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
-        sampling = _first_round(sampling, rounds)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:
-            spec = self._spec_class(for_training=for_training)(
-                **settings,
-                model=runnable_model,
-                model_name=self._model_name(model, stored_identity),
-                prompts=prompts,
-                only=ids,
-                samples=sampling.samples,
-                k=k_values(sampling),
-                temperature=sampling.temperature,
-                seed=seed,
-                output=output,
-                rejudge=rejudge,
-            )
-            self._execute(spec, output, rounds, allow_unjudged=for_training)
-
-    def _spec_class(self, *, for_training: bool) -> type[RunSpec]:
-        return TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
+            settings["model"] = runnable_model
+            self._execute(settings, sampling.samples, output, rounds, for_training=for_training)
 
     def _has_fallen_back(self) -> bool:
         """Whether no faster engine ran the base model. Later phases then don't try one, and don't repeat why."""
@@ -303,31 +270,39 @@ class PhaseRunner:
         return any(identity["model"].get("engine") == _FALLBACK_ENGINE for identity in identities if identity)
 
     def sample_teacher(
-        self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path, rounds: Rounds | None = None
+        self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path, rounds: Rounds | None
     ) -> None:
         """Have the teacher answer the training problems in the student's prompt `style`. See `sample`."""
-        if is_complete(output, allow_unjudged=True):
+        if self._is_done(output):
             return
-        plan, sampling = self.plan, _first_round(self.plan.drawn, rounds)
-        settings = _explicit_agent(teacher.settings)
+
+        plan, settings = self.plan, teacher.settings.given()
+        settings.update(model=teacher.model, prompts=plan.trained_on, only=ids, seed=plan.seed_of(1))
         settings.update(prompt_style=style, prompt_revision=plan.settings.prompt_revision)
-        spec = self._spec_class(for_training=True)(
-            **settings,
-            stop_after_code=plan.stop_after_code and style is PromptStyle.CHAT,
-            model=teacher.model,
-            prompts=plan.trained_on,
-            only=ids,
-            samples=sampling.samples,
-            k=k_values(sampling),
-            seed=plan.seed_of(1),
-            output=output,
-        )
+        settings["stop_after_code"] = plan.stop_after_code and style is PromptStyle.CHAT
         try:
-            self._execute(spec, output, rounds, allow_unjudged=True)
+            self._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
         except ModelError as error:
             raise ModelError(f"--teacher, asked with the student's {style} prompts: {error}") from error
 
-    def _execute(self, spec: RunSpec, output: Path, rounds: Rounds | None, *, allow_unjudged: bool) -> None:
+    def _is_done(self, output: Path) -> bool:
+        return is_complete(output) and not self._needs_rejudging(output)
+
+    def _needs_rejudging(self, output: Path) -> bool:
+        identity = read_identity(RunFiles.of(output))
+        return self.rejudges_earlier and identity is not None and identity.get("format") != FORMAT
+
+    def _execute(
+        self, settings: JSONObject, samples: int, output: Path, rounds: Rounds | None, *, for_training: bool
+    ) -> None:
+        if rounds is not None:  # the result covers only the samples that every problem gets
+            samples = min(rounds.first().values())
+        if rejudge := self._needs_rejudging(output):
+            output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
+        settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
+        spec_class = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
+        spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
+
         try:
             if rounds is None:
                 result = execute_in_child(spec, self.listener, self.cancel)
@@ -335,7 +310,7 @@ class PhaseRunner:
                 result = call_in_child("halo_forge.training.rounds:draw", (spec, rounds), self.listener, self.cancel)
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
-        if result.total_missing or (result.total_unscored and not allow_unjudged):
+        if result.total_missing or (result.total_unscored and not for_training):
             raise PhaseFailed(f"{output} is not complete")
 
     def _model_name(self, model: Path, stored_identity: JSONObject | None) -> str | None:

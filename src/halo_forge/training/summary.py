@@ -227,7 +227,7 @@ def measured_training(path: Path) -> JSONObject | None:
 
 def measurements(paths: CyclePaths, sampling: Sampling | None) -> JSONObject:
     """The figures of a trained cycle, for its ``cycle.json``. The sham has no `sampling`, because it draws nothing."""
-    sampled = None if sampling is None else cycle_figures(paths.samples, k_values(sampling))
+    sampled = None if sampling is None else cycle_figures(paths.samples, k_values(sampling.samples))
     hardware = measured_training(paths.energy)
     energy = _energy_wh(hardware) if sampled is None else _energy_wh(hardware, sampled["hardware"])
     training = training_figures(read_figures(paths.figures))

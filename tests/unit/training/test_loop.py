@@ -28,6 +28,7 @@ from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
     StoredDefaults,
@@ -38,7 +39,9 @@ from halo_forge.training.resume import (
     stored_defaults,
 )
 from halo_forge.training.summary import strict_counts
-from halo_forge.types import FinishReason, Outcome
+from halo_forge.training.teacher import Teacher
+from halo_forge.types import FinishReason, Outcome, PromptStyle
+from halo_forge.types.events import ignore
 from support.rafting import WRONG, candidate
 
 PLAN = Plan(
@@ -59,14 +62,14 @@ PLAN = Plan(
 
 
 def runner(plan: Plan, tmp_path: Path) -> PhaseRunner:
-    watcher: Any = None
+    watcher = TrainingProgress(ignore)
     cancel = threading.Event()
-    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), watcher)
+    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), ignore)
 
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:
-    words: Any = None
-    return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), {}, words)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT)
+    return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), {}, lambda: tokenizer)
 
 
 @pytest.mark.parametrize(
@@ -180,6 +183,33 @@ def test_what_is_complete_is_not_done_again(
     assert is_complete(tmp_path / "x.json") is complete
     runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")
     assert bool(called) is not complete
+
+
+def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
+    """The result of a first cycle that has selected its samples."""
+    first = RunPaths(tmp_path).cycle(1)
+    first.root.mkdir()
+    first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
+    first.selection.write_text(json.dumps({"kept": kept}))
+    return first.samples
+
+
+@pytest.mark.parametrize(("kept", "runs"), [(0, 1), (3, 0)])
+def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kept: int, runs: int
+) -> None:
+    specs = executed(monkeypatch, missing=0)
+    drawn(tmp_path, kept=kept, unscored=5)
+    cycles(replace(PLAN, revision=1), tmp_path).draw(1)
+    assert len(specs) == runs
+
+
+def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    specs = executed(monkeypatch, missing=0)
+    RunFiles.of(drawn(tmp_path, kept=3, unscored=0)).run.write_text(json.dumps({"format": FORMAT - 1}))
+    ours = cycles(replace(PLAN, revision=1, teacher=Teacher("big")), tmp_path)
+    replace(ours, runner=replace(ours.runner, rejudges_earlier=True)).draw(1)
+    assert [(spec.model, spec.rejudge) for spec in specs] == [("big", True)]
 
 
 OTHERWISE = replace(PLAN, training=replace(PLAN.training, batch=4), rules=replace(PLAN.rules, per_problem=1))
@@ -371,8 +401,6 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     monkeypatch.setattr(Cycles, "_unbiased_candidates", lambda self: [candidate("a", index) for index in range(9)])
     monkeypatch.setattr(Cycles, "_write_selection", lambda self, here, selection: kept.append(len(selection.kept)))
     monkeypatch.setattr(Cycles, "_train", lambda *given: settings.append(given[-1]))
-    silent: Any = SimpleNamespace(phase=lambda title: None)
-    ours = replace(ours, runner=replace(ours.runner, progress=silent))
     ours.run_sham(2)
     assert kept == [2]
     assert settings == [replace(PLAN.training, batch=2)]

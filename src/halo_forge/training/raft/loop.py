@@ -78,20 +78,17 @@ class Cycles:
 
     def run(self, number: int) -> None:
         """Run the unfinished steps of cycle `number`. The earlier cycles have to be complete."""
+        if not self._is_from_teacher(number):  # `run` has asked the teacher already
+            self.draw(number)
         cycle_paths = self.paths.cycle(number)
         if done_marker.is_complete(cycle_paths.root):
             done_marker.verify(cycle_paths.root)
-            if self.runner.rejudges_earlier:
-                self._sample(number)  # later cycles train on these samples too
             return
-        cycle_paths.root.mkdir(parents=True, exist_ok=True)
-        if not self._is_from_teacher(number):  # `run` has asked the teacher already
-            self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: drawing samples")
-            self._sample(number)
+
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
-        if not cycle_paths.selection.exists():
+        if not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
-        if not json.loads(cycle_paths.selection.read_bytes())["kept"]:
+        if not _kept_count(cycle_paths):
             raise TrainingError(why_nothing_was_kept(self.plan, partial(self._select, number)))
         self._advise_references(number)
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
@@ -135,11 +132,22 @@ class Cycles:
             if self.merged is KeepMerged.CHOSEN and number not in needed:
                 drop_merged_weights(self.paths.cycle(number))
 
-    def _sample(self, number: int) -> None:
-        plan, output = self.plan, self.paths.cycle(number).samples
-        model, ids = self.parent(number), self.paths.ids("train")
-        seed, rounds = plan.seed_of(number), self._rounds(number)
-        self.runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
+    def draw(self, number: int) -> None:
+        """Draw and judge the samples of a cycle. Until some are kept, those without a verdict are judged again."""
+        plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
+        if _kept_count(cycle_paths) and not runner.rejudges_earlier:  # later cycles train on these samples too
+            return
+
+        cycle_paths.root.mkdir(parents=True, exist_ok=True)
+        title = f"cycle {number} of {plan.cycles}: drawing samples"
+        ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
+        if number == 1 and plan.teacher is not None:
+            runner.progress.phase(f"{title} from the teacher")
+            runner.sample_teacher(plan.teacher, self.load_tokenizer().style, ids, output, rounds)
+        else:
+            runner.progress.phase(title)
+            model, seed = self.parent(number), plan.seed_of(number)
+            runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
 
     def _rounds(self, number: int) -> Rounds | None:
         """How cycle `number` draws its samples, given those of the earlier cycles."""
@@ -155,15 +163,6 @@ class Cycles:
                 programs[candidate.sample.problem_id].add(program)
         solved = solved_problems(earlier, plan.rules)
         return Rounds(plan.rules, plan.drawn.samples, programs, solved, self._is_of_base(number, trained_in=number))
-
-    def ask_teacher(self) -> None:
-        teacher, first_cycle = self.plan.teacher, self.paths.cycle(1)
-        if teacher is None or done_marker.is_complete(first_cycle.root):
-            return
-        first_cycle.root.mkdir(parents=True, exist_ok=True)
-        self.runner.progress.phase(f"cycle 1 of {self.plan.cycles}: drawing samples from the teacher")
-        style, ids = self.load_tokenizer().style, self.paths.ids("train")
-        self.runner.sample_teacher(teacher, style, ids, first_cycle.samples, self._rounds(1))
 
     def run_sham(self, chosen: int) -> None:
         """Train the sham model: like cycle `chosen`, but on random samples of cycle 1, whatever their verdicts.
@@ -297,6 +296,11 @@ class Cycles:
         done_marker.mark_complete(cycle_paths.root, [ADAPTER, FINAL_MODEL, *records])
 
 
+def _kept_count(cycle_paths: CyclePaths) -> int:
+    """How many samples a cycle has selected so far."""
+    return json.loads(cycle_paths.selection.read_bytes())["kept"] if cycle_paths.selection.exists() else 0
+
+
 def run(cycles: Cycles, resume_count: int) -> JSONObject:
     """Run the unfinished phases, then write and return the summary. The run was started `resume_count` times before.
 
@@ -308,13 +312,14 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
     plan, paths, progress = cycles.plan, cycles.paths, cycles.runner.progress
     # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
     # call has to be noticed before the teacher is paid.
-    if not cycles.runner.calls_tools:
-        cycles.ask_teacher()
+    calls_tools = cycles.runner.as_gguf is not None
+    if plan.teacher is not None and not calls_tools:
+        cycles.draw(1)
     if plan.test:
         progress.phase("baseline: the test problems")
         _evaluate(cycles, plan.base, "test", paths.baseline)
-    if cycles.runner.calls_tools:
-        cycles.ask_teacher()
+    if plan.teacher is not None and calls_tools:
+        cycles.draw(1)
     if plan.dev and not plan.is_of_earlier_release:
         progress.phase("baseline: the dev problems")
         _evaluate(cycles, plan.base, "dev", paths.base_dev)
