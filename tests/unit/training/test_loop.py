@@ -24,6 +24,7 @@ from halo_forge.store.ownership import declare
 from halo_forge.training import phases
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
+from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
@@ -38,6 +39,7 @@ from halo_forge.training.resume import (
     session_seconds,
     stored_defaults,
 )
+from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
@@ -409,6 +411,27 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     monkeypatch.setattr(Cycles, "_train", lambda *given: given[-1].planned_steps(1))
     with pytest.raises(TrainingError, match=r"the sham was not trained .* leave out --control"):
         ours.run_sham(2)
+
+
+def test_a_sham_without_samples_starts_no_training(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ours = cycles(PLAN, tmp_path)
+    ours.paths.cycle(1).root.mkdir()
+    ours.paths.cycle(1).record.write_text(json.dumps({"selection": {"kept": 3}}))
+    monkeypatch.setattr(Cycles, "_unbiased_candidates", lambda self: [candidate("a", 0, finish=FinishReason.LENGTH)])
+    with pytest.raises(TrainingError, match=r"no complete answer .* leave out --control"):
+        ours.run_sham(1)
+    assert not list(ours.paths.sham.root.iterdir())
+
+
+def test_a_run_stays_ours_if_nothing_is_kept_after_an_interrupted_training(tmp_path: Path) -> None:
+    ours = cycles(PLAN, tmp_path)
+    claim(ours.paths, PLAN)
+    first = ours.paths.cycle(1)
+    first.root.mkdir()
+    write_examples(first.examples, [Example((1,), (2,), "a", 1, 0)])
+    first.log.write_text("step 1")
+    ours._write_selection(first, TrainingSelection((), {}))
+    assert all(output.obstacle() is None for output in raft_outputs(ours.paths, exports=False))
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:

@@ -176,10 +176,13 @@ class Cycles:
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
         self.runner.progress.phase("sham: training on samples that were kept at random")
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
-        if not cycle_paths.selection.exists():
+        if not _kept_count(cycle_paths):
             count = record["selection"]["kept"]
             selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, self._unfit_check())
+            if not selection.kept:
+                raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out --control")
             self._write_selection(cycle_paths, selection)
+
         settings = record["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
         try:
@@ -258,7 +261,8 @@ class Cycles:
         encoded = Encoded()
         for candidate in selection.kept:
             encoded.add(self._encode(candidate))
-        write_examples(cycle_paths.examples, encoded.examples)
+        if encoded.examples:  # an empty file would not show that the files of an interrupted training are ours
+            write_examples(cycle_paths.examples, encoded.examples)
         record: JSONObject = {
             "kept": len(selection.kept),
             "problems": len(selection.per_problem),
