@@ -49,6 +49,14 @@ def without_own_tests(
     return _without(problems, ids)
 
 
+def without_faults(problems: Sequence[Problem], purpose: str, listener: Listener) -> tuple[Problem, ...]:
+    """The `problems` that can be judged. A test with any other would never be complete."""
+    if faulty := [problem.id for problem in problems if problem.fault is not None]:
+        left_out = f"{purpose} leaves out {pluralise(len(faulty), 'problem')} that can't be judged"
+        listener(Note(f"note: {left_out}, such as {quote(faulty[0])}"))
+    return _without(problems, set(faulty))
+
+
 def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) -> Split:
     """The split without the training and dev problems that repeat a problem which is held out from them."""
     pairs = overlap(parts.train, (*parts.test, *parts.dev)) + overlap(parts.dev, parts.test)

@@ -21,7 +21,7 @@ from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.held_out import TRAINING_SETS, is_known_set, not_learned, without_duplicates, without_own_tests
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.spec import RaftSpec
+from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
 from halo_forge.types.events import Event, ignore
 from support.rafting import problem
@@ -104,6 +104,16 @@ def test_a_training_set_loses_the_problems_of_its_test_split(tmp_path: Path, mon
     assert without_own_tests("demo-train", train, ignore, keep={train[0].id}) == train
     export = ExportSpec(sources=["demo-train"], format="grpo", limit=5, output=tmp_path / "rows.jsonl")
     assert export_data(export, ignore, threading.Event()).rows == 4
+
+
+def test_problems_that_cannot_be_judged_are_not_held_out(tmp_path: Path) -> None:
+    outputs = dict.fromkeys(("a", "b", "c"), "1") | dict.fromkeys("defghijk", "�")
+    rows = [{"id": word, "prompt": f"Print {word}.", "expected_output": text} for word, text in outputs.items()]
+    (tmp_path / "p.jsonl").write_text("\n".join(map(json.dumps, rows)))
+    spec, events = FullSpec(model="m", prompts=tmp_path / "p.jsonl", dev_share=0.4, test_share=0.4), list[Event]()
+    parts = execute._choose_problems(spec, events.append).parts
+    assert {one.id for one in (*parts.dev, *parts.test)} <= {"a", "b", "c"}
+    assert sum("can't be judged" in event.text for event in events) == 2
 
 
 def test_a_data_set_of_problems_is_known_by_its_name() -> None:

@@ -43,6 +43,7 @@ from halo_forge.training.held_out import (
     not_learned,
     refuse_test_set,
     without_duplicates,
+    without_faults,
     without_own_tests,
 )
 from halo_forge.training.outputs import model_folders, raft_outputs
@@ -178,12 +179,10 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
         reject_infilling_problems(other.problems, "--also-test")
         settings = spec if _same_language(other, problems) else spec.model_copy(update=FOR_OTHER_LANGUAGE)
         with open_judging(other, settings, listener, cancel, dry_run=check_only) as judging:
-            judgeable = [problem.id for problem in judging.problems.problems if problem.fault is None]
+            judgeable = without_faults(judging.problems.problems, f"--also-test {name}", listener)
         if not judgeable:
             raise UserError(f"--also-test {name}: no problem can be judged; see why with halo-forge data check")
-        if left_out := len(other.problems) - len(judgeable):
-            listener(Note(f"note: --also-test {name} leaves out {pluralise(left_out, 'problem')} that can't be judged"))
-        others[name] = other.only(judgeable)
+        others[name] = other.only([problem.id for problem in judgeable])
     check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
         teacher.check()
@@ -299,30 +298,29 @@ def _choose_problems(spec: _Spec, listener: Listener) -> _Problems:
     train_prompts = _separate_training_set(spec)
     name, only = str(spec.prompts), read_ids(spec.only)
     main_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
-    main_set = in_language_of(spec.verifier, main_set)
-    if isinstance(spec, RaftSpec):
-        problems = _Problems((main_set,), split(main_set.problems, spec.seed, dev=spec.dev_share, test=0.0))
-    elif train_prompts is None:
-        problems = _Problems((main_set,), split(main_set.problems, spec.seed, dev=spec.dev_share, test=spec.test_share))
-    else:
+    sets = [in_language_of(spec.verifier, main_set)]
+    if train_prompts is not None:
+        assert isinstance(spec, FullSpec)
         training_set = load_problems(train_prompts, only=read_ids(spec.train_only, "--train-only"))
-        training_set = in_language_of(spec.verifier, training_set)
-        parts = split(training_set.problems, spec.seed, dev=spec.dev_share, test=0.0)
-        problems = _Problems((main_set, training_set), replace(parts, test=main_set.problems), train_prompts)
+        sets.append(in_language_of(spec.verifier, training_set))
 
-    parts = problems.parts
+    test_share = spec.test_share if isinstance(spec, FullSpec) and train_prompts is None else 0.0
+    parts = split(sets[-1].problems, spec.seed, dev=spec.dev_share, test=test_share)
+    test = parts.test if train_prompts is None else sets[0].problems
+    dev = without_faults(parts.dev, "the dev set", listener)
+    parts = Split(parts.train, dev, without_faults(test, "the test set", listener))
+
     reject_infilling_problems((*parts.train, *parts.dev, *parts.test), "training")
     if {problem.hash for problem in parts.train} & {problem.hash for problem in parts.test}:
         without_duplicates(parts, ignore, is_one_set=train_prompts is None)  # refuses a plain mistake before a download
-    if isinstance(spec, FullSpec) and len(parts.test) < FEW_TEST_PROBLEMS:
+    if 0 < len(parts.test) < FEW_TEST_PROBLEMS:
         size = f"the test set has {pluralise(len(parts.test), 'problem')}"
         listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
     if (warning := shown_tests_warning(parts.train)) is not None:
         listener(Note(warning))
-    if spec.allow_in_process:
-        return problems
-    train = without_forgeable(parts.train, listener, use="train on", used="trained on")
-    return replace(problems, parts=replace(parts, train=train))
+    if not spec.allow_in_process:
+        parts = replace(parts, train=without_forgeable(parts.train, listener, use="train on", used="trained on"))
+    return _Problems(tuple(sets), parts, train_prompts)
 
 
 def _separate_training_set(spec: _Spec) -> str | None:
