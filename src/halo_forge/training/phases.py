@@ -310,8 +310,11 @@ class PhaseRunner:
                 result = call_in_child("halo_forge.training.rounds:draw", (spec, rounds), self.listener, self.cancel)
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
-        if result.total_missing or (result.total_unscored and not for_training):
+        if result.total_missing:
             raise PhaseFailed(f"{output} is not complete")
+        if result.total_unscored and not for_training:
+            advice = "a problem with broken tests has to be left out, see halo-forge data check"
+            raise PhaseFailed(f"{output} is not complete ({advice})")
 
     def _model_name(self, model: Path, stored_identity: JSONObject | None) -> str | None:
         """The name to record for the base model, whose directory name may be a hash; ``None`` for any other model.

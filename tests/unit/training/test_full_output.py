@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.cli.commands.training import FullOptions
 from halo_forge.cli.handlers.training import run_raft
-from halo_forge.errors import UserError
+from halo_forge.errors import PhaseFailed, UserError
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.runs import fields, publish
 from halo_forge.training.plan import RunPaths
@@ -90,3 +90,15 @@ def test_a_tracker_that_fails_is_a_note(
     monkeypatch.setattr(publish, "post", lambda *_: "no route")
     run_raft(request(tmp_path / "out", track=["wandb"]))
     assert "wandb: not logged: no route" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_the_advice_to_resume_does_not_start_over(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
+) -> None:
+    def fail(*_: object) -> None:
+        raise PhaseFailed("baseline.json is not complete")
+
+    monkeypatch.setattr(execute, "run", fail)
+    with pytest.raises(PhaseFailed, match="without --fresh, to resume"):
+        run_raft(request(tmp_path / "out", fresh=True))

@@ -30,7 +30,7 @@ from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import page_output, path_of, safe_name
-from halo_forge.runs.publish import track
+from halo_forge.runs.publish import HOW_TO_RESUME, track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
@@ -288,7 +288,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     try:
         return run(cycles, resume_count)
     except PhaseFailed as failed:
-        raise PhaseFailed(f"{failed}; run the same command to resume") from failed
+        raise PhaseFailed(f"{failed}; {HOW_TO_RESUME}") from failed
     finally:
         close_session(paths)
 
