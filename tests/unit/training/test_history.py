@@ -101,6 +101,9 @@ def test_a_training_set_loses_the_problems_of_its_test_split(tmp_path: Path, mon
     raft = RaftSpec(model="m", prompts="demo-train", limit=5, dev_share=0)
     _, fitted = execute._fit_to_run(raft, execute._choose_problems(raft, ignore), [], RunPaths(tmp_path), ignore)
     assert fitted.parts.train == train[1:]
+    full = FullSpec(model="m", prompts="demo", train_prompts="demo-train", dev_share=0)
+    _, fitted = execute._fit_to_run(full, execute._choose_problems(full, ignore), [], RunPaths(tmp_path), ignore)
+    assert fitted.parts.train[:4] == train[1:]
     assert without_own_tests("demo-train", train, ignore, keep={train[0].id}) == train
     export = ExportSpec(sources=["demo-train"], format="grpo", limit=5, output=tmp_path / "rows.jsonl")
     assert export_data(export, ignore, threading.Event()).rows == 4

@@ -201,11 +201,9 @@ def _fit_to_run(
     stored = None if spec.fresh else stored_defaults(paths)
     if stored is not None:
         problems = replace(problems, revision=stored.rules_revision)
-    if isinstance(spec, RaftSpec):
-        in_use = frozenset() if stored is None else stored.train
-        train = without_own_tests(str(spec.prompts), problems.parts.train, listener, keep=in_use)
-        problems = replace(problems, parts=replace(problems.parts, train=train))
-    problems = _hold_out(spec, problems, learned, listener)
+    in_use = frozenset() if stored is None else stored.train
+    train = without_own_tests(problems.train_prompts or str(spec.prompts), problems.parts.train, listener, keep=in_use)
+    problems = _hold_out(spec, replace(problems, parts=replace(problems.parts, train=train)), learned, listener)
     return _with_defaults(spec, problems, stored, listener), problems
 
 
