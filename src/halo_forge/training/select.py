@@ -55,9 +55,10 @@ def reward(verdict: Verdict) -> float:
             return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
-_C_COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.DOTALL)
+_STRING = r"""(?:"(?:\\.|[^"\\\n])*+"|'(?:\\.|[^'\\\n])*+')"""
+_C_COMMENT = re.compile(rf"({_STRING})|//[^\n]*|/\*.*?\*/", re.DOTALL)
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
-_HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\n]*")  # a line that is only a comment
+_HASH_COMMENT = re.compile(r"(?m)^\s*#[^\n]*")  # a line that is only a comment
 
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
@@ -95,8 +96,9 @@ def _syntax_tree(code: str) -> str:
 
 
 def _without_comments(code: str, language: Language) -> str:
-    comment = _HASH_COMMENT if language.info.comment == "#" else _C_COMMENT
-    return " ".join(comment.sub(" ", code).split())
+    if language.info.comment == "#":
+        return " ".join(_HASH_COMMENT.sub(" ", code).split())
+    return " ".join(_C_COMMENT.sub(lambda match: match[1] or " ", code).split())  # strings stay
 
 
 @dataclass(frozen=True, slots=True)
