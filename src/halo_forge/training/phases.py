@@ -23,7 +23,6 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import find_model
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
@@ -218,6 +217,7 @@ class PhaseRunner:
     rejudges_earlier: bool = False
     as_gguf: Callable[[Path], AbstractContextManager[Path]] | None = None
     base_results: Sequence[Path] = ()
+    base_name: str | None = None
     allow_in_process: bool = False
 
     def sample(
@@ -323,7 +323,7 @@ class PhaseRunner:
         """
         if model != self.plan.base:
             return None
-        return find_model(self.plan.model).name if stored_identity is None else str(stored_identity["model"]["name"])
+        return self.base_name if stored_identity is None else str(stored_identity["model"]["name"])
 
 
 def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:

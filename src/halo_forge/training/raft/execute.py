@@ -272,6 +272,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         without_plans(listener),
         rejudges_earlier=paths.corrected.exists(),
         base_results=base_results,
+        base_name=source.name,
         allow_in_process=spec.allow_in_process,
         as_gguf=partial(as_gguf, source, paths.gguf_folder) if sampling.offers_tools else None,
     )
