@@ -100,14 +100,16 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     if is_corrected:
         old |= {name: new[name] for name in (*SPLITS, "hashes")}
 
-    changes, changeable = differences(old, new), _changeable_fields(paths)
+    changeable = _changeable_fields(paths)
     completed_cycles = sum(is_complete(paths.cycle(number).root) for number in range(1, old["cycles"] + 1))
-    if new["cycles"] < completed_cycles or differences(_without(old, changeable), _without(new, changeable)):
+    if new["cycles"] < completed_cycles:
+        changeable = tuple(name for name in changeable if name != "cycles")
+    if refused := differences(_without(old, changeable), _without(new, changeable)):
         raise StoreError(
-            f"{paths.root} holds a run with other settings ({'; '.join(changes[:6])}); choose another --output, or "
+            f"{paths.root} holds a run with other settings ({'; '.join(refused[:6])}); choose another --output, or "
             "keep it aside with --fresh"
         )
-    return bool(changes) or is_corrected
+    return bool(differences(old, new)) or is_corrected
 
 
 def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:

@@ -379,7 +379,7 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
 def test_what_is_drawn_otherwise_is_another_run(tmp_path: Path) -> None:
     place = RunPaths(tmp_path)
     place.plan.write_text(json.dumps(PLAN.identity()))
-    with pytest.raises(StoreError, match=r"drawn\.samples: 8 there, 16 now"):
+    with pytest.raises(StoreError, match=r"\(drawn\.samples: 8 there, 16 now\)"):
         claim(place, replace(OTHERWISE, drawn=Sampling(16, 0.8)))
 
 
