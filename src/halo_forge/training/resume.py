@@ -117,12 +117,14 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
-    is_tested = paths.final.exists() or any(paths.also.glob("*/final.run.json"))
-    changeable = ("control",) if is_tested else _CHANGEABLE_FIELDS
-
+    changeable = ("control",) if _is_tested(paths) else _CHANGEABLE_FIELDS
     if files.has_content(RunFiles.of(paths.cycle(1).samples).samples):
         return changeable
     return (*changeable, "teacher")  # so that a wrong address can be corrected
+
+
+def _is_tested(paths: RunPaths) -> bool:
+    return paths.final.exists() or any(paths.also.glob("*/final.run.json"))
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -142,6 +144,8 @@ def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONO
     for training in (*map(paths.cycle, range(1, stored["cycles"] + 1)), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
+            if not _is_tested(paths):  # a model whose files were deleted is now trained with other settings
+                set_aside_from(training.root, run_outputs(training.dev))
     if stored["cycles"] != requested["cycles"]:  # an interrupted final test may be of a cycle that is not chosen now
         set_aside_from(paths.root, run_outputs(paths.final))
     if _has_corrected_problems(paths, stored, requested):

@@ -265,6 +265,14 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
     assert (tmp_path / "out.old-1" / final.samples.name).exists() != is_kept
 
 
+def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=1)
+    for number in (1, 2):
+        place.cycle(number).dev.write_text("{}")
+    claim(place, OTHERWISE)
+    assert [place.cycle(number).dev.exists() for number in (1, 2)] == [True, False]
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
