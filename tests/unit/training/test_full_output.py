@@ -102,3 +102,14 @@ def test_the_advice_to_resume_does_not_start_over(
     monkeypatch.setattr(execute, "run", fail)
     with pytest.raises(PhaseFailed, match="without --fresh, to resume"):
         run_raft(request(tmp_path / "out", fresh=True))
+
+
+@pytest.mark.slow
+def test_other_settings_are_refused_before_the_trial(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
+) -> None:
+    run_raft(request(tmp_path / "out"))
+    monkeypatch.setattr(execute, "preflight", lambda *_: slow.append("trial"))
+    with pytest.raises(UserError, match="max_tokens: 512 there, 9 now"):
+        run_raft(request(tmp_path / "out", max_tokens=9))
+    assert "trial" not in slow

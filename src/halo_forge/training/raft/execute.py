@@ -64,7 +64,7 @@ from halo_forge.training.raft.page import write_raft_page
 from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
 from halo_forge.training.references import passing_references
 from halo_forge.training.result import TrainingResult
-from halo_forge.training.resume import StoredDefaults, claim, close_session, stored_defaults
+from halo_forge.training.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
@@ -117,6 +117,8 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
     check_engines(plan)
+    if not spec.fresh:
+        check_resumable(paths, plan, knows_base=True)
     if plan.is_of_earlier_release:  # its baseline had whole completions, and the phases inherit this variable
         os.environ[WHOLE_COMPLETIONS] = "1"
     exporter = Exporter.of(spec, source, cancel)
