@@ -206,6 +206,7 @@ class PhaseRunner:
         rejudges_earlier: whether samples that an earlier halo-forge version stored are judged again.
         as_gguf: a context manager that converts a model to a temporary GGUF file. Set only if the agent calls tools.
         base_results: the results of the phases that may sample the base model.
+        base_name: the name to record for the base model, whose directory name may be a hash.
         allow_in_process: whether a pass in the answer's process is enough for a sample to be learned.
     """
 
@@ -252,8 +253,9 @@ class PhaseRunner:
         stored_identity = read_identity(RunFiles.of(output))
         settings = self.plan.settings.given() | {"prompts": prompts, "only": ids, "seed": seed}
         settings["temperature"] = sampling.temperature
-        settings["model_name"] = self._model_name(model, stored_identity)
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
+        if model == self.plan.base:  # a run that was started before keeps its name
+            settings["model_name"] = self.base_name if stored_identity is None else stored_identity["model"]["name"]
         if one_try:
             settings["tries"] = None
         if not same_language:
@@ -315,15 +317,6 @@ class PhaseRunner:
         if result.total_unscored and not for_training:
             advice = "a problem with broken tests has to be left out, see halo-forge data check"
             raise PhaseFailed(f"{output} is not complete ({advice})")
-
-    def _model_name(self, model: Path, stored_identity: JSONObject | None) -> str | None:
-        """The name to record for the base model, whose directory name may be a hash; ``None`` for any other model.
-
-        A run that was started before keeps its name.
-        """
-        if model != self.plan.base:
-            return None
-        return self.base_name if stored_identity is None else str(stored_identity["model"]["name"])
 
 
 def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:

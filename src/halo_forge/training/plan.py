@@ -102,11 +102,6 @@ class Plan:
         return self.revision < RULES_REVISION
 
     @property
-    def draws_in_rounds(self) -> bool:
-        """Whether a problem gets only the samples that it needs. Later tries follow only when all samples are there."""
-        return not self.is_of_earlier_release and self.settings.max_tries == 1
-
-    @property
     def most_examples(self) -> int:
         """How many answers the first cycle can keep."""
         references = 1 if self.rules.references is References.ALL else 0

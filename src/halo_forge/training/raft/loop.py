@@ -150,9 +150,9 @@ class Cycles:
             runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
 
     def _rounds(self, number: int) -> Rounds | None:
-        """How cycle `number` draws its samples, given those of the earlier cycles."""
+        """How cycle `number` draws its samples, given those of the earlier cycles; ``None`` if it draws all."""
         plan = self.plan
-        if not plan.draws_in_rounds:
+        if plan.is_of_earlier_release or plan.settings.max_tries > 1:  # later tries wait for all first ones
             return None
         earlier = self.candidates(number, up_to=number - 1)
         programs: dict[str, set[str]] = {name: set() for name in plan.train}
