@@ -88,11 +88,11 @@ def test_the_dev_problems_choose_the_cycle(tmp_path: Path, rates: list[tuple[flo
         here = RunPaths(tmp_path).cycle(number)
         here.root.mkdir()
         here.dev.write_text(json.dumps({"pass_at_k": {"1": passed}, "compile_rate": compiled}))
-    assert choose(cycles(PLAN, tmp_path)) == chosen
+    assert choose(cycles(PLAN, tmp_path), up_to=3) == chosen
 
 
 def test_without_dev_problems_it_is_the_last(tmp_path: Path) -> None:
-    assert choose(cycles(replace(PLAN, dev=()), tmp_path)) == 3
+    assert choose(cycles(replace(PLAN, dev=()), tmp_path), up_to=3) == 3
 
 
 def test_which_model_writes_and_which_is_trained(tmp_path: Path) -> None:

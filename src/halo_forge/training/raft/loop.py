@@ -365,18 +365,17 @@ def _run_further_tests(cycles: Cycles, chosen: int) -> None:
             record_groups(test.result(name), dict(zip(problems.ids, problems.concepts, strict=True)))
 
 
-def choose(cycles: Cycles, up_to: int | None = None) -> int:
+def choose(cycles: Cycles, up_to: int) -> int:
     """The cycle with the best pass@1 on the dev problems, or the last if there are none."""
-    paths, last = cycles.paths, up_to or cycles.plan.cycles
     if not cycles.plan.dev:
-        return last
+        return up_to
 
     def rank(number: int) -> tuple[float, float, int]:
         """Sort key: pass@1, then the compile rate, which is more informative if hardly anything passes."""
-        data = json.loads(paths.cycle(number).dev.read_bytes())
+        data = json.loads(cycles.paths.cycle(number).dev.read_bytes())
         return float(data["pass_at_k"]["1"]), float(data["compile_rate"]), number
 
-    return max(range(1, last + 1), key=rank)
+    return max(range(1, up_to + 1), key=rank)
 
 
 def _evaluate(cycles: Cycles, model: Path, part: str, output: Path) -> None:
