@@ -100,14 +100,16 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     if is_corrected:
         old |= {name: new[name] for name in (*SPLITS, "hashes")}
 
-    changes, changeable = differences(old, new), _changeable_fields(paths)
+    changeable = _changeable_fields(paths)
     completed_cycles = sum(is_complete(paths.cycle(number).root) for number in range(1, old["cycles"] + 1))
-    if new["cycles"] < completed_cycles or differences(_without(old, changeable), _without(new, changeable)):
+    if new["cycles"] < completed_cycles:
+        changeable = tuple(name for name in changeable if name != "cycles")
+    if refused := differences(_without(old, changeable), _without(new, changeable)):
         raise StoreError(
-            f"{paths.root} holds a run with other settings ({'; '.join(changes[:6])}); choose another --output, or "
+            f"{paths.root} holds a run with other settings ({'; '.join(refused[:6])}); choose another --output, or "
             "keep it aside with --fresh"
         )
-    return bool(changes) or is_corrected
+    return bool(differences(old, new)) or is_corrected
 
 
 def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
@@ -115,12 +117,14 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
-    is_tested = paths.final.exists() or any(paths.also.glob("*/final.run.json"))
-    changeable = ("control",) if is_tested else _CHANGEABLE_FIELDS
-
+    changeable = ("control",) if _is_tested(paths) else _CHANGEABLE_FIELDS
     if files.has_content(RunFiles.of(paths.cycle(1).samples).samples):
         return changeable
     return (*changeable, "teacher")  # so that a wrong address can be corrected
+
+
+def _is_tested(paths: RunPaths) -> bool:
+    return paths.final.exists() or any(paths.also.glob("*/final.run.json"))
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -140,6 +144,8 @@ def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONO
     for training in (*map(paths.cycle, range(1, stored["cycles"] + 1)), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
+            if not _is_tested(paths):  # a model whose files were deleted is now trained with other settings
+                set_aside_from(training.root, run_outputs(training.dev))
     if stored["cycles"] != requested["cycles"]:  # an interrupted final test may be of a cycle that is not chosen now
         set_aside_from(paths.root, run_outputs(paths.final))
     if _has_corrected_problems(paths, stored, requested):

@@ -24,10 +24,12 @@ from halo_forge.store.ownership import declare
 from halo_forge.training import phases
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
+from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
     StoredDefaults,
@@ -37,8 +39,11 @@ from halo_forge.training.resume import (
     session_seconds,
     stored_defaults,
 )
+from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import strict_counts
-from halo_forge.types import FinishReason, Outcome
+from halo_forge.training.teacher import Teacher
+from halo_forge.types import FinishReason, Outcome, PromptStyle
+from halo_forge.types.events import ignore
 from support.rafting import WRONG, candidate
 
 PLAN = Plan(
@@ -59,14 +64,14 @@ PLAN = Plan(
 
 
 def runner(plan: Plan, tmp_path: Path) -> PhaseRunner:
-    watcher: Any = None
+    watcher = TrainingProgress(ignore)
     cancel = threading.Event()
-    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), watcher)
+    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), ignore)
 
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:
-    words: Any = None
-    return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), {}, words)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT)
+    return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), {}, lambda: tokenizer)
 
 
 @pytest.mark.parametrize(
@@ -83,11 +88,11 @@ def test_the_dev_problems_choose_the_cycle(tmp_path: Path, rates: list[tuple[flo
         here = RunPaths(tmp_path).cycle(number)
         here.root.mkdir()
         here.dev.write_text(json.dumps({"pass_at_k": {"1": passed}, "compile_rate": compiled}))
-    assert choose(cycles(PLAN, tmp_path)) == chosen
+    assert choose(cycles(PLAN, tmp_path), up_to=3) == chosen
 
 
 def test_without_dev_problems_it_is_the_last(tmp_path: Path) -> None:
-    assert choose(cycles(replace(PLAN, dev=()), tmp_path)) == 3
+    assert choose(cycles(replace(PLAN, dev=()), tmp_path), up_to=3) == 3
 
 
 def test_which_model_writes_and_which_is_trained(tmp_path: Path) -> None:
@@ -154,11 +159,12 @@ def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.Monkey
     """Not that of its directory, which may be a hash; a run that was begun under another name goes on with it."""
     specs = executed(monkeypatch, missing=1)
     run = runner(replace(PLAN, model="smollm2-135m", base=tmp_path / "0a1b"), tmp_path)
+    run = replace(run, base_name="smollm2-135m-q8_0")  # its stand-in, if it could not be fetched
     (tmp_path / "old.run.json").write_text('{"model": {"name": "0a1b"}}')
     for name in ("new.json", "old.json"):
         with pytest.raises(PhaseFailed):
             run.sample(tmp_path / "0a1b", "train", Path("ids"), Sampling(8, 0.8), 7, tmp_path / name)
-    assert [spec.model_name for spec in specs] == ["smollm2-135m", "0a1b"]
+    assert [spec.model_name for spec in specs] == ["smollm2-135m-q8_0", "0a1b"]
 
 
 @pytest.mark.parametrize(
@@ -180,6 +186,33 @@ def test_what_is_complete_is_not_done_again(
     assert is_complete(tmp_path / "x.json") is complete
     runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")
     assert bool(called) is not complete
+
+
+def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
+    """The result of a first cycle that has selected its samples."""
+    first = RunPaths(tmp_path).cycle(1)
+    first.root.mkdir()
+    first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
+    first.selection.write_text(json.dumps({"kept": kept}))
+    return first.samples
+
+
+@pytest.mark.parametrize(("kept", "runs"), [(0, 1), (3, 0)])
+def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kept: int, runs: int
+) -> None:
+    specs = executed(monkeypatch, missing=0)
+    drawn(tmp_path, kept=kept, unscored=5)
+    cycles(replace(PLAN, revision=1), tmp_path).draw(1)
+    assert len(specs) == runs
+
+
+def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    specs = executed(monkeypatch, missing=0)
+    RunFiles.of(drawn(tmp_path, kept=3, unscored=0)).run.write_text(json.dumps({"format": FORMAT - 1}))
+    ours = cycles(replace(PLAN, revision=1, teacher=Teacher("big")), tmp_path)
+    replace(ours, runner=replace(ours.runner, rejudges_earlier=True)).draw(1)
+    assert [(spec.model, spec.rejudge) for spec in specs] == [("big", True)]
 
 
 OTHERWISE = replace(PLAN, training=replace(PLAN.training, batch=4), rules=replace(PLAN.rules, per_problem=1))
@@ -230,6 +263,14 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
     claim(place, now)
     assert final.run.exists() == final.samples.exists() == is_kept
     assert (tmp_path / "out.old-1" / final.samples.name).exists() != is_kept
+
+
+def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=1)
+    for number in (1, 2):
+        place.cycle(number).dev.write_text("{}")
+    claim(place, OTHERWISE)
+    assert [place.cycle(number).dev.exists() for number in (1, 2)] == [True, False]
 
 
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
@@ -346,7 +387,7 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
 def test_what_is_drawn_otherwise_is_another_run(tmp_path: Path) -> None:
     place = RunPaths(tmp_path)
     place.plan.write_text(json.dumps(PLAN.identity()))
-    with pytest.raises(StoreError, match=r"drawn\.samples: 8 there, 16 now"):
+    with pytest.raises(StoreError, match=r"\(drawn\.samples: 8 there, 16 now\)"):
         claim(place, replace(OTHERWISE, drawn=Sampling(16, 0.8)))
 
 
@@ -371,8 +412,6 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     monkeypatch.setattr(Cycles, "_unbiased_candidates", lambda self: [candidate("a", index) for index in range(9)])
     monkeypatch.setattr(Cycles, "_write_selection", lambda self, here, selection: kept.append(len(selection.kept)))
     monkeypatch.setattr(Cycles, "_train", lambda *given: settings.append(given[-1]))
-    silent: Any = SimpleNamespace(phase=lambda title: None)
-    ours = replace(ours, runner=replace(ours.runner, progress=silent))
     ours.run_sham(2)
     assert kept == [2]
     assert settings == [replace(PLAN.training, batch=2)]
@@ -381,6 +420,27 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     monkeypatch.setattr(Cycles, "_train", lambda *given: given[-1].planned_steps(1))
     with pytest.raises(TrainingError, match=r"the sham was not trained .* leave out --control"):
         ours.run_sham(2)
+
+
+def test_a_sham_without_samples_starts_no_training(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ours = cycles(PLAN, tmp_path)
+    ours.paths.cycle(1).root.mkdir()
+    ours.paths.cycle(1).record.write_text(json.dumps({"selection": {"kept": 3}}))
+    monkeypatch.setattr(Cycles, "_unbiased_candidates", lambda self: [candidate("a", 0, finish=FinishReason.LENGTH)])
+    with pytest.raises(TrainingError, match=r"no complete answer .* leave out --control"):
+        ours.run_sham(1)
+    assert not list(ours.paths.sham.root.iterdir())
+
+
+def test_a_run_stays_ours_if_nothing_is_kept_after_an_interrupted_training(tmp_path: Path) -> None:
+    ours = cycles(PLAN, tmp_path)
+    claim(ours.paths, PLAN)
+    first = ours.paths.cycle(1)
+    first.root.mkdir()
+    write_examples(first.examples, [Example((1,), (2,), "a", 1, 0)])
+    first.log.write_text("step 1")
+    ours._write_selection(first, TrainingSelection((), {}))
+    assert all(output.obstacle() is None for output in raft_outputs(ours.paths, exports=False))
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
