@@ -99,6 +99,9 @@ class StoredProgress:
                 self.session = session + 1
 
 
+Progress = StoredProgress  # alias for the name in earlier releases
+
+
 def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     """Read the files of a run that this process has locked, and repair them if necessary."""
     progress = StoredProgress()
