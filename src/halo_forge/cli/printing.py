@@ -11,10 +11,12 @@ from halo_forge._util.privacy import without_home
 from halo_forge.cli.terminal import err, note, out, print_document, program, suggest
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
-from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats
+from halo_forge.report import comparison_terminal
 from halo_forge.report.caveat_text import named_caveat_lines
+from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
+from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import render
 from halo_forge.results.find import is_unordered
 from halo_forge.results.inspecting import Overview, overview_of, samples_of
@@ -24,6 +26,7 @@ from halo_forge.results.stages import stage_numbers
 from halo_forge.store.lines import encode_document
 
 _UNLIMITED_WIDTH = 10_000  # columns
+_TEXT_FORMATS = {"csv": to_csv, "markdown": to_markdown, "latex": to_latex}
 
 
 def print_result(result: Result, overview: Overview | None = None) -> None:
@@ -108,9 +111,9 @@ def _greedy_command(earlier: Result, later: Result) -> str:
 
 def as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
     """The comparison as ``json``, ``csv``, ``markdown`` or ``latex``."""
-    formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
-    document = getattr(formats, f"to_{output_format}")(comparison)
-    return without_home(document) if isinstance(document, str) else encode_document(document).decode()
+    if output_format == "json":
+        return encode_document(to_json(comparison)).decode()
+    return without_home(_TEXT_FORMATS[output_format](comparison))
 
 
 def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:

@@ -122,4 +122,4 @@ class Leaderboard:
 
     def _repr_markdown_(self) -> str:
         """The table, which a notebook shows."""
-        return render("halo_forge.report.leaderboard_formats:to_markdown", self)
+        return render("halo_forge.report.table_formats:to_markdown", self)

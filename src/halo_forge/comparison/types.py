@@ -200,7 +200,7 @@ class Comparison:
 
     def _repr_markdown_(self) -> str:
         """The table and the verdict, which a notebook shows."""
-        return render("halo_forge.report.comparison_formats:to_markdown", self)
+        return render("halo_forge.report.table_formats:to_markdown", self)
 
     def against_baseline(self, name: str) -> Pair | None:
         """The comparison of the result called `name` with the baseline; ``None`` for the baseline itself."""

@@ -1,37 +1,36 @@
-"""Results for other programs and papers: a `Comparison` as JSON, CSV, Markdown and LaTeX.
+"""Results for other programs: a `Comparison` or a `Leaderboard` as JSON and CSV, with unrounded numbers.
 
-JSON and CSV have unrounded numbers. Keys: docs/reference/compare.md.
+docs/reference/compare.md lists the keys.
 """
 
 from __future__ import annotations
 
+import csv
+import io
 from collections.abc import Iterator
 from dataclasses import asdict
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Pair, Row
-from halo_forge.report.comparison_text import against_baseline, comparison_table, sentence, verdict
+from halo_forge.report.comparison_text import sentence, verdict
+from halo_forge.report.escaping import for_csv
 from halo_forge.report.gate_text import gate_sentence
-from halo_forge.report.resource_text import amounts_by_key, pareto_fronts
-from halo_forge.report.table_formats import csv_text, latex_text, markdown_text
+from halo_forge.report.numbers import NO_ESTIMATE
+from halo_forge.report.resource_text import amounts_by_key, model_names, pareto_fronts
 from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
 
 
-def to_json(comparison: Comparison) -> JSONObject:
-    """The complete comparison as JSON."""
-    tested_pairs = sum(pair.p_value is not None for pair in comparison.pairs)
-    pairs = [_pair(pair, tested_pairs) for pair in comparison.pairs]
-    by_category = {}
-    for category in comparison.categories:
-        rates = {name: rate_as_json(estimate) for name, estimate in category.pass_at_k.items()}
-        by_category[category.name] = {"problems": category.problems, "pass_at_k": rates}
-    return json_document(comparison, [_row(row) for row in comparison.rows], pairs=pairs, by_category=by_category)
+def to_json(compared: Comparison | Leaderboard) -> JSONObject:
+    """The complete comparison as JSON. A leaderboard has its table, and the comparison on each benchmark."""
+    if isinstance(compared, Leaderboard):
+        models = [_leaderboard_row(compared, model) for model in compared.models]
+        details = {"benchmarks": {name: to_json(comparison) for name, comparison in compared.benchmarks.items()}}
+    else:
+        models = [_row(row) for row in compared.rows]
+        details = _pairs_and_categories(compared)
 
-
-def json_document(compared: Comparison | Leaderboard, models: list[JSONObject], **details: object) -> JSONObject:
-    """The keys that a comparison and a leaderboard share, with the `models` and the `details` of either."""
     trade_offs = compared.trade_offs
     document = {
         "kind": COMPARISON,
@@ -47,6 +46,15 @@ def json_document(compared: Comparison | Leaderboard, models: list[JSONObject], 
         "notes": list(compared.remarks),
     }
     return without_home(document)
+
+
+def _pairs_and_categories(comparison: Comparison) -> JSONObject:
+    tested_pairs = sum(pair.p_value is not None for pair in comparison.pairs)
+    by_category = {}
+    for category in comparison.categories:
+        rates = {name: _rate(estimate) for name, estimate in category.pass_at_k.items()}
+        by_category[category.name] = {"problems": category.problems, "pass_at_k": rates}
+    return {"pairs": [_pair(pair, tested_pairs) for pair in comparison.pairs], "by_category": by_category}
 
 
 def _gate(compared: Comparison | Leaderboard) -> JSONObject | None:
@@ -73,6 +81,17 @@ def _gate(compared: Comparison | Leaderboard) -> JSONObject | None:
     return fields
 
 
+def _leaderboard_row(board: Leaderboard, model: str) -> JSONObject:
+    scores = {benchmark: _score(board, model, benchmark) for benchmark in board.benchmarks}
+    return {"name": model, "scores": scores, "mean": board.mean(model)}
+
+
+def _score(board: Leaderboard, model: str, benchmark: str) -> JSONObject | None:
+    if (row := board.row(model, benchmark)) is None:
+        return None
+    return {**_rate(row.pass_at_k[board.k]), "standing": board.standings(benchmark).get(model)}
+
+
 def _row(row: Row) -> JSONObject:
     result = row.result
     return {
@@ -82,13 +101,13 @@ def _row(row: Row) -> JSONObject:
         "total": row.total,
         "solved": row.solved,
         "samples": row.samples,
-        "pass_rate": rate_as_json(row.pass_rate),
+        "pass_rate": _rate(row.pass_rate),
         "pass_at_k": {
-            str(k): {**rate_as_json(estimate), "rerun_standard_error": row.rerun_se[k]}
+            str(k): {**_rate(estimate), "rerun_standard_error": row.rerun_se[k]}
             for k, estimate in row.pass_at_k.items()
         },
-        "metrics": {name: rate_as_json(estimate) for name, estimate in row.metrics.items()},
-        "compile_rate": rate_as_json(row.compile_rate),
+        "metrics": {name: _rate(estimate) for name, estimate in row.metrics.items()},
+        "compile_rate": _rate(row.compile_rate),
         "tokens": result.tokens.completion,
         "generation_time": result.timing.generation_time,
         "verification_time": result.timing.verification_time,
@@ -127,7 +146,7 @@ def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
     }
 
 
-def rate_as_json(estimate: Estimate) -> JSONObject:
+def _rate(estimate: Estimate) -> JSONObject:
     """A rate with its interval."""
     return {"value": estimate.value, "interval": _bounds(estimate.low, estimate.high)}
 
@@ -136,45 +155,51 @@ def _bounds(low: float | None, high: float | None) -> list[float] | None:
     return None if low is None or high is None else [low, high]
 
 
-def to_csv(comparison: Comparison) -> str:
-    """One line for each result, with unrounded fractions. Unknown values are empty."""
-    trade_offs = comparison.trade_offs
-    rows = [
-        dict(_csv_columns(comparison, row)) | amounts_by_key(trade_offs, row.result.name) for row in comparison.rows
-    ]
-    return csv_text(rows)
+def to_csv(compared: Comparison | Leaderboard) -> str:
+    """One line for each model, with unrounded fractions. Unknown values are empty."""
+    if isinstance(compared, Leaderboard):
+        rows = [dict(_leaderboard_columns(compared, model)) for model in compared.models]
+    else:
+        rows = [dict(_comparison_columns(compared, row)) for row in compared.rows]
+    trade_offs = compared.trade_offs
+    for columns, name in zip(rows, model_names(compared), strict=True):
+        columns |= amounts_by_key(trade_offs, name)
+
+    text = io.StringIO()
+    writer = csv.writer(text, lineterminator="\n")
+    for line in (rows[0], *(row.values() for row in rows)):  # iterating over a row gives its keys
+        writer.writerow(for_csv(value) if isinstance(value, str) else value for value in line)
+    return text.getvalue()
 
 
-def to_markdown(comparison: Comparison) -> str:
-    """The comparison as Markdown: the ``--require`` outcome and the table, or else the table and the verdict."""
-    return markdown_text(comparison, [comparison_table(comparison)], verdict_lines(comparison))
+def _leaderboard_columns(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
+    yield "name", model
+    for benchmark, comparison in board.benchmarks.items():
+        row = board.row(model, benchmark)
+        for k in board.ks:
+            rate = NO_ESTIMATE if row is None else row.pass_at_k[k]
+            yield from _rate_columns(f"{benchmark} {board.measure(k)}", rate)
+        for name in comparison.rows[0].metrics:
+            yield from _rate_columns(f"{benchmark} {name}", NO_ESTIMATE if row is None else row.metrics[name])
+        yield f"{benchmark} standing", board.standings(benchmark).get(model)
+        yield f"{benchmark} caveats", None if row is None else " ".join(map(str, row.caveats))
+        if (gate := comparison.gate) is not None:
+            yield f"{benchmark} gate", next((entry.outcome for entry in gate.candidates if entry.name == model), None)
+    yield "mean", board.mean(model)
 
 
-def to_latex(comparison: Comparison) -> str:
-    """A tabular for the booktabs package. The verdict is in comments above it."""
-    return latex_text(comparison, [comparison_table(comparison)], verdict_lines(comparison))
-
-
-def verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
-    """The headline and, for one benchmark, each difference from the baseline. Empty with ``--require``."""
-    if compared.gate is not None:
-        return []
-    differences = against_baseline(compared) if isinstance(compared, Comparison) else []
-    return [compared.headline, *(line for _, line in differences)]
-
-
-def _csv_columns(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
+def _comparison_columns(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
     result, pair = row.result, comparison.against_baseline(row.result.name)
     yield from (("name", result.name), ("file", result.path), ("model", result.model))
     yield from (("total", row.total), ("solved", row.solved), ("samples", row.samples))
     for k, estimate in row.pass_at_k.items():
-        yield from estimate_columns(comparison.measure(k), estimate)
+        yield from _rate_columns(comparison.measure(k), estimate)
     for name, estimate in row.metrics.items():
-        yield from estimate_columns(name, estimate)
+        yield from _rate_columns(name, estimate)
     for key in ("difference", "low", "high", "p_value", "p_holm", "distinguishable"):
         column = f"difference_{key}" if key in ("low", "high") else key
         yield column, None if pair is None else getattr(pair, key)
-    yield from estimate_columns("compile_rate", row.compile_rate)
+    yield from _rate_columns("compile_rate", row.compile_rate)
     yield from (("tokens", result.tokens.completion), ("generation_time", result.timing.generation_time))
     yield from (("verification_time", result.timing.verification_time), ("energy_wh", result.energy_wh))
     yield "caveats", " ".join(map(str, row.caveats))
@@ -183,6 +208,6 @@ def _csv_columns(comparison: Comparison, row: Row) -> Iterator[tuple[str, object
         yield "gate", next((model.outcome for model in comparison.gate.candidates if model.name == result.name), None)
 
 
-def estimate_columns(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:
+def _rate_columns(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:
     """A rate and its bounds, as three columns."""
     yield from ((name, estimate.value), (f"{name}_low", estimate.low), (f"{name}_high", estimate.high))

@@ -1,16 +1,15 @@
-"""Writes the tables and sentences of a comparison or a leaderboard as CSV, Markdown and LaTeX."""
+"""Writes the tables and sentences of a comparison or a leaderboard as Markdown and LaTeX."""
 
 from __future__ import annotations
 
-import csv
-import io
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 
 from halo_forge.comparison import Comparison, GateOutcome, Leaderboard
 from halo_forge.report.caveat_text import compared_lines, remark_line
-from halo_forge.report.comparison_text import Table, endings_table
-from halo_forge.report.escaping import for_csv, for_latex, for_markdown, printable
+from halo_forge.report.comparison_text import Table, against_baseline, comparison_table, endings_table
+from halo_forge.report.escaping import for_latex, for_markdown, printable
 from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.report.resource_text import (
     model_names,
     resource_cells,
@@ -23,17 +22,10 @@ _GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome
 _LATEX_MARKS = str.maketrans({"★": r"$\star$", "≈": r"$\approx$"})
 
 
-def csv_text(rows: Sequence[Mapping[str, object]]) -> str:
-    """CSV text for rows that all have the same keys. The keys are the header line."""
-    text = io.StringIO()
-    writer = csv.writer(text, lineterminator="\n")
-    for line in (rows[0], *(row.values() for row in rows)):  # iterating over a row gives its keys
-        writer.writerow(for_csv(value) if isinstance(value, str) else value for value in line)
-    return text.getvalue()
-
-
-def markdown_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sentences: Sequence[str]) -> str:
-    """A Markdown document: the outcome of the gate, then `tables` and `sentences`, then the table of resources."""
+def to_markdown(compared: Comparison | Leaderboard) -> str:
+    """A Markdown document: the outcome of the gate, then the scores and the verdict, then the table of resources."""
+    tables, legend_lines = _scores_and_legend(compared)
+    sentences = [*legend_lines, *_verdict_lines(compared)]
     endings = endings_table(compared) if isinstance(compared, Comparison) else []
     blocks = [
         *(f"{_GATE_MARKS[kind]} **{kind.upper()}**: {for_markdown(line)}" for kind, line in gate_lines(compared)),
@@ -46,17 +38,32 @@ def markdown_text(compared: Comparison | Leaderboard, tables: Sequence[Table], s
     return "\n\n".join(blocks) + "\n"
 
 
-def latex_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sentences: Sequence[str]) -> str:
-    """LaTeX booktabs tables. The resource columns are added to the first table, and `sentences` become comments."""
+def to_latex(compared: Comparison | Leaderboard) -> str:
+    """LaTeX booktabs tables. The resource columns are added to the first table, and sentences become comments."""
+    (first, *further), legend_lines = _scores_and_legend(compared)
+    sentences = [*_verdict_lines(compared), *legend_lines]
     gate = [f"{outcome.upper()}: {line}" for outcome, line in gate_lines(compared)]
     comments = [
         f"% {printable(line)}"
         for line in (*gate, *sentences, *resource_legend(compared), *_warnings_and_notes(compared))
     ]
     trade_offs = shown_trade_offs(compared)
-    first, *further = tables
     first = [row | resource_cells(trade_offs, name) for row, name in zip(first, model_names(compared), strict=True)]
     return "\n".join([*comments, *(line for table in (first, *further) for line in _latex_table(table))]) + "\n"
+
+
+def _scores_and_legend(compared: Comparison | Leaderboard) -> tuple[list[Table], list[str]]:
+    if isinstance(compared, Leaderboard):
+        return score_tables(compared), legend(compared)
+    return [comparison_table(compared)], []
+
+
+def _verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
+    """The headline and, for one benchmark, each difference from the baseline. Empty with ``--require``."""
+    if compared.gate is not None:
+        return []
+    differences = against_baseline(compared) if isinstance(compared, Comparison) else []
+    return [compared.headline, *(line for _, line in differences)]
 
 
 def _warnings_and_notes(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> Iterator[str]:

@@ -11,7 +11,7 @@ from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.grid import as_grid
 from halo_forge.comparison.interim import Evidence, Look, Question
 from halo_forge.comparison.resources import RESOURCES, trade_offs
-from halo_forge.report import comparison_formats, decision_text, leaderboard_formats
+from halo_forge.report import decision_text, table_formats
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from support.comparing import changed
@@ -139,5 +139,5 @@ def test_a_decision_rests_on_its_last_analysis(rule: Rule | None, low: float, fi
 
 def test_a_notebook_shows_the_markdown_report() -> None:
     comparison, board = side_by_side(GRID[:2]), board_of(GRID)
-    assert comparison._repr_markdown_() == comparison_formats.to_markdown(comparison)
-    assert board._repr_markdown_() == leaderboard_formats.to_markdown(board)
+    assert comparison._repr_markdown_() == table_formats.to_markdown(comparison)
+    assert board._repr_markdown_() == table_formats.to_markdown(board)

@@ -10,7 +10,8 @@ from rich.console import Console, RenderableType
 
 from halo_forge.comparison import Comparison, compare
 from halo_forge.report import comparison_terminal, notebook, progress, terminal
-from halo_forge.report.comparison_formats import to_json, to_markdown
+from halo_forge.report.comparison_formats import to_json
+from halo_forge.report.table_formats import to_markdown
 from halo_forge.results.schema import Result
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Caveat, Sample

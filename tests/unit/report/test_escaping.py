@@ -13,9 +13,10 @@ from rich.text import Text
 
 from halo_forge.comparison import Comparison
 from halo_forge.comparison.build import build_comparison
-from halo_forge.report.comparison_formats import to_csv, to_latex, to_markdown
+from halo_forge.report.comparison_formats import to_csv
 from halo_forge.report.console import TextConsole
 from halo_forge.report.figures import figures
+from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import plain_table
 from halo_forge.results.companion_files import ResultEvidence
 from support.comparing import discordant, result

@@ -8,9 +8,10 @@ from dataclasses import asdict
 
 from halo_forge.comparison import compare
 from halo_forge.report import comparison_terminal, raft_text
-from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_markdown
+from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.console import TextConsole
 from halo_forge.report.html import raft_to_html, to_html
+from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.raft_run import read_run
 from halo_forge.types import Caveat
