@@ -1,12 +1,14 @@
-"""Describes an agent's steps, tokens and endings in sentences, for the terminal and the HTML report."""
+"""Describes an agent's steps, tokens, endings and failures in words, for the terminal and the HTML report."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from halo_forge.errors import pluralise
+from halo_forge.results.failure_facts import Fact
 from halo_forge.results.schema import Result
 from halo_forge.types.episode import Ending, Episode, SideStepKind
+from halo_forge.types.project import NO_CHANGE
 
 ENDING_MEANINGS = {
     Ending.FINISHED.value: "the model ended its work",
@@ -19,6 +21,14 @@ ENDING_MEANINGS = {
     Ending.CRASHED.value: "the agent program failed",
     Ending.HUNG.value: "the agent program stopped sending requests",
 }
+FACT_LABELS = {
+    Fact.REPEATED: ("repeated itself", "the same command got the same output three times in a row"),
+    Fact.NO_CHANGE: ("changed nothing", NO_CHANGE),
+    Fact.OTHER_FILES: ("changed other files", "it changed no file that the reference changes"),
+    Fact.BROKE_TESTS: ("broke tests", "a test fails that passed before its change"),
+    Fact.NETWORK: ("tried the network", "a command needed the network; a workspace has none"),
+}
+"""The title and the meaning of each fact."""
 SIDE_STEP_TITLES = {SideStepKind.SIDE: "side conversation", SideStepKind.SUMMARY: "summary"}
 
 

@@ -9,9 +9,8 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from halo_forge.errors import pluralise
-from halo_forge.report.agent_text import SIDE_STEP_TITLES, episode_warnings
+from halo_forge.report.agent_text import FACT_LABELS, SIDE_STEP_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
-from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.numbers import format_count, format_seconds
 from halo_forge.report.terminal import OUTCOME_STYLES, plain_table
 from halo_forge.report.transcript import (

@@ -12,9 +12,8 @@ from rich.text import Text
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric, mean_pass_at_k
-from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
+from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS, effort_lines, is_agent
 from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
-from halo_forge.report.fact_text import fact_lines
 from halo_forge.report.numbers import (
     format_dollars,
     format_interval,
@@ -24,6 +23,8 @@ from halo_forge.report.numbers import (
 )
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.caveats import caveats_of, step_limit_advice
+from halo_forge.results.companion_files import stored_outlines
+from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
@@ -75,7 +76,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
         parts += [Text(), _endings(result.agent, _advice(result, caveats)), *map(Text, effort_lines(result))]
-        parts += fact_lines(result)
+        parts += _facts(result)
     if lines:
         parts += [Text(), *lines]
     if len(result.by_category) > 1:
@@ -220,6 +221,24 @@ def _endings(agent: AgentCount, advice: Mapping[str, str]) -> Table:
         meaning = "; ".join(filter(None, (ENDING_MEANINGS.get(name), advice.get(name))))
         table.add_row(name, str(count.episodes), str(count.passed), meaning)
     return table
+
+
+def _facts(result: Result) -> Iterator[RenderableType]:
+    """A table of how many failed and passed episodes have each fact, if any failed. It reads the run's samples."""
+    counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.occurs}
+    counts.pop(Fact.NO_CHANGE, None)  # the table of outcomes already shows this as `no_code`
+    if not any(count.of_failed for count in counts.values()):
+        return
+    table = Table(box=None, pad_edge=False, header_style="dim")
+    table.add_column("why it failed")
+    table.add_column("failed", justify="right", no_wrap=True)
+    table.add_column("passed", justify="right", no_wrap=True)
+    table.add_column("", style="dim")
+    for fact, count in counts.items():
+        title, meaning = FACT_LABELS[fact]
+        table.add_row(title, f"{count.failed} of {count.of_failed}", f"{count.passed} of {count.of_passed}", meaning)
+    yield ""
+    yield table
 
 
 def warning(sentence: str) -> Text:

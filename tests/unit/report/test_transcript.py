@@ -6,7 +6,7 @@ from dataclasses import astuple
 
 import pytest
 
-from halo_forge.report.fact_text import FACT_LABELS
+from halo_forge.report.agent_text import FACT_LABELS
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.transcript import failure_text, repetitions
 from halo_forge.results.failure_facts import Fact

@@ -7,10 +7,9 @@ from collections.abc import Sequence
 from dataclasses import asdict
 
 from halo_forge.comparison import Row
-from halo_forge.report.agent_text import ENDING_MEANINGS, SIDE_STEP_TITLES, episode_warnings
+from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS, SIDE_STEP_TITLES, episode_warnings
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
-from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.html.parts import Section, filter_link
 from halo_forge.report.transcript import failure_text, missing_reply, repetitions, text_without_command
 from halo_forge.results.companion_files import ResultEvidence

@@ -25,9 +25,8 @@ from halo_forge._util.truncate import CUT, truncate
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import pluralise
 from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.report.agent_text import ENDING_MEANINGS
+from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS
 from halo_forge.report.chart_data import results_by_model
-from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.html.episodes import episode_fields, outline_fields
 from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
