@@ -13,7 +13,7 @@ from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric, mean_pass_at_k
 from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS, effort_lines, is_agent
-from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
+from halo_forge.report.caveat_text import ending_of, lines_of
 from halo_forge.report.numbers import (
     format_dollars,
     format_interval,
@@ -239,11 +239,6 @@ def _facts(result: Result) -> Iterator[RenderableType]:
         table.add_row(title, f"{count.failed} of {count.of_failed}", f"{count.passed} of {count.of_passed}", meaning)
     yield ""
     yield table
-
-
-def warning(sentence: str) -> Text:
-    """A sentence formatted as a warning."""
-    return CaveatLine(Severity.WARNING, sentence).__rich__()
 
 
 def _rate_row(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:

@@ -12,9 +12,9 @@ from halo_forge.cli.typer_adapter import given_options
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.errors import UserError, option_of
 from halo_forge.models.gguf import file_size
+from halo_forge.report.caveat_text import CaveatLine, Severity
 from halo_forge.report.decision_text import render, to_json
 from halo_forge.report.progress import Display
-from halo_forge.report.terminal import warning
 from halo_forge.runs.experiments.decide import DECISION_FILE
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
@@ -36,7 +36,7 @@ def run_export(options: ModelExportOptions) -> int:
         return GateOutcome.FAILED.exit_status
     console.print("The file has the model's tokenizer, chat template and end token.")
     for remark in export.comparison.remarks:
-        console.print(warning(remark))
+        console.print(CaveatLine(Severity.WARNING, remark))
     if export.decision is not None:
         console.print()
         console.print(render(export.decision))
