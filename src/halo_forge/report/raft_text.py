@@ -27,12 +27,13 @@ from halo_forge.report.numbers import (
     format_seconds,
     format_significant,
 )
-from halo_forge.report.raft_verdict import verdict_sentence
 from halo_forge.results.raft_run import (
     BASELINE,
     BETTER,
+    GAIN,
     SHAM,
     UNDECIDED,
+    UNLIKE,
     WORSE,
     Cycle,
     Dropped,
@@ -47,6 +48,31 @@ FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from 
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
 _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
 _DETAILS = ("energy", "gradient norm", "steps", "time", "compile rate", "loss")  # the least needed columns first
+_CLAIMS = {
+    BETTER: "The trained model beats the untrained one under greedy decoding",
+    WORSE: "The trained model is worse than the untrained one under greedy decoding",
+    UNDECIDED: "The trained model is not shown to beat the untrained one under greedy decoding",
+    UNLIKE: "The two models were not measured alike, so neither is shown to be better under greedy decoding",
+}
+
+
+def verdict_sentence(run: RaftRun) -> str:
+    """The opening sentence of a run's summary."""
+    losses = [f"{test.prompts}, by {_amount(test.gain)}" for test in run.also if test.gain.verdict == WORSE]
+    end = f"; it got worse on {' and on '.join(losses)}." if losses else "."
+    if not run.tests:
+        subject = "No held-out problem of the set" if run.also else "Nothing"
+        return f"{subject} was tested, so whether the model became better is not known{end}"
+
+    temperature = run.plan["tested"]["temperature"]
+    sampled = f"{_amount(run.differences[GAIN][0])} at temperature {temperature:g}"
+    if run.greedy is None:
+        reason = "" if run.greedy_skipped is None else f", because {run.greedy_skipped}"
+        return f"The trained model's pass@1 changed by {sampled}, but greedy decoding was not tested{reason}{end}"
+
+    gain = run.greedy.gain
+    gains = _amount(gain) if temperature == 0 else f"{_amount(gain)} greedily, and by {sampled}"
+    return f"{_CLAIMS[gain.verdict]}: pass@1 changed by {gains}{end}"
 
 
 def headline(run: RaftRun) -> str:
@@ -97,6 +123,12 @@ def all_differences(run: RaftRun) -> dict[str, list[PairedDifference]]:
         for pair, differences in test.differences.items():
             by_pair.setdefault(pair, []).append(replace(differences[0], measure=name))
     return {pair: [*further, *run.differences.get(pair, ())] for pair, further in by_pair.items()}
+
+
+def _amount(difference: PairedDifference) -> str:
+    low, high = difference.low, difference.high
+    bounds = "no interval" if low is None or high is None else format_bounds(low, high)
+    return f"{format_points(difference.value)} points ({bounds})"
 
 
 def difference_in_words(difference: PairedDifference) -> str:

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.report.raft_text import sentences
-from halo_forge.report.raft_verdict import verdict_sentence
+from halo_forge.report.raft_text import sentences, verdict_sentence
 from halo_forge.results.raft_run import BETTER, GAIN, UNDECIDED, WORSE, read_run
 from support.raft_summaries import summary
 

@@ -25,9 +25,9 @@ from halo_forge.report.raft_text import (
     measure_table,
     pair_label,
     sentences,
+    verdict_sentence,
     warning_lines,
 )
-from halo_forge.report.raft_verdict import verdict_sentence
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, GAIN, REFERENCE_CYCLE, SHAM, UNLIKE, WORSE, RaftRun
 
 _LONGEST_TEXT = 4_000  # characters of a sample
