@@ -17,7 +17,7 @@ FOLDER = Path(__file__).parent / "raft"
 @pytest.mark.parametrize("width", [80, 160])
 def test_the_text_is_what_it_was(width: int) -> None:
     console = Console(file=io.StringIO(), width=width, color_system=None)
-    console.print(render(summary()))
+    console.print(render(summary(), console))
     assert isinstance(console.file, io.StringIO)
     text = "".join(f"{line.rstrip()}\n" for line in console.file.getvalue().splitlines())
     assert text == (FOLDER / f"terminal_{width}.txt").read_text("utf-8")

@@ -8,16 +8,16 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
-from rich.console import Console, ConsoleOptions, RenderableType
+from rich.console import Console, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines, severity_of
-from halo_forge.report.comparison_terminal import fitted_tables
+from halo_forge.report.comparison_terminal import fitted_tables, paragraphs
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
 from halo_forge.report.numbers import (
     format_bounds,
@@ -338,40 +338,30 @@ def dropped_table(run: RaftRun) -> list[dict[str, str]]:
     ]
 
 
-def render(summary: JSONObject) -> RenderableType:
+def render(summary: JSONObject, console: Console) -> RenderableType:
     """Render a summary of `halo_forge.training.summary`. Tables are split if the window is too narrow."""
-    return _RunView(read_run(summary))
+    run = read_run(summary)
+    cycles, warnings = cycle_table(run), list(warning_lines(run, is_brief=not is_verbose()))
+    shown_cycles = cycles if is_verbose() else _narrowed(cycles, console)
+    tables = fitted_tables(shown_cycles, console) + fitted_tables(measure_table(run), console)
+
+    notes = list(map(Text, sentences(run)))
+    if shown_cycles != cycles or warnings != list(warning_lines(run)):
+        notes.append(Text("--verbose shows all columns, and the warnings of every set.", "dim"))
+    return paragraphs(
+        [Text(verdict_sentence(run), "bold"), Text(headline(run))],
+        *([table] for table in tables),
+        warnings,
+        *(_pair_lines(pair, differences) for pair, differences in all_differences(run).items()),
+        notes,
+    )
 
 
-@dataclass(frozen=True, slots=True)
-class _RunView:
-    run: RaftRun
-
-    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
-        run = self.run
-        yield Text(verdict_sentence(run), "bold")
-        yield Text(headline(run))
-        cycles, warnings = cycle_table(run), list(warning_lines(run, is_brief=not is_verbose()))
-        shown_cycles = cycles if is_verbose() else _narrowed(cycles, console)
-        for rows in (shown_cycles, measure_table(run)):
-            for table in fitted_tables(rows, console):
-                yield Text()
-                yield table
-        if warnings:
-            yield Text()
-            yield from warnings
-
-        for pair, differences in all_differences(run).items():
-            yield Text()
-            yield Text(pair_label(pair), "bold")
-            for difference in differences:
-                line = Text(difference_in_words(difference), _VERDICT_STYLES.get(difference.verdict, ""))
-                yield Padding.indent(line, 2)
-
-        yield Text()
-        yield from map(Text, sentences(run))
-        if shown_cycles != cycles or warnings != list(warning_lines(run)):
-            yield Text("--verbose shows all columns, and the warnings of every set.", "dim")
+def _pair_lines(pair: str, differences: list[PairedDifference]) -> Iterator[RenderableType]:
+    yield Text(pair_label(pair), "bold")
+    for difference in differences:
+        line = Text(difference_in_words(difference), _VERDICT_STYLES.get(difference.verdict, ""))
+        yield Padding.indent(line, 2)
 
 
 def _narrowed(cycles: Table, console: Console) -> Table:

@@ -33,7 +33,7 @@ def page_of(data: JSONObject) -> str:
 def shown(data: JSONObject) -> str:
     """What a terminal shows."""
     console = Console(file=io.StringIO(), width=100, color_system=None)
-    console.print(render(data))
+    console.print(render(data, console))
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue()
 

@@ -18,7 +18,7 @@ from support.raft_summaries import of_one_cycle, summary, untested, with_sham, w
 
 def shown(data: JSONObject, width: int = 200) -> str:
     console = Console(file=io.StringIO(), width=width, color_system=None)
-    console.print(render(data))
+    console.print(render(data, console))
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue()
 

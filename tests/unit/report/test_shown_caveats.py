@@ -44,10 +44,10 @@ def test_every_format_of_a_comparison_has_them() -> None:
 
 def test_the_summary_of_raft_has_them() -> None:
     data = summary()
-    assert "WARNING" not in printed(raft_text.render(data))
+    assert "WARNING" not in printed(raft_text.render(data, TextConsole()))
     data["test"]["final"]["caveats"] = [asdict(CUT)]
     data["cycles"][0]["drawn"]["caveats"] = [asdict(CUT), asdict(Caveat("no_tests", "2 problems have no tests"))]
-    for text in (printed(raft_text.render(data)), raft_to_html(read_run(data)).decode()):
+    for text in (printed(raft_text.render(data, TextConsole())), raft_to_html(read_run(data)).decode()):
         assert f"final: {CUT}" in text
         assert text.count(CUT.what) == 1
         assert "cycle 1: 2 problems have no tests." in text

@@ -209,7 +209,8 @@ def report_raft(summary_file: tuple[Path, JSONObject], html: str | None, refused
     if (page := page_output(html)) is None:
         from halo_forge.report import raft_text
 
-        out().print(raft_text.render(summary))
+        console = out()
+        console.print(raft_text.render(summary, console))
         return
     run_files = raft_outputs(RunPaths(file.parent), exports=False)
     declare(reads=[file, *(output.path for output in run_files)], writes=[page])

@@ -37,7 +37,7 @@ def run_raft(options: RaftOptions) -> None:
         result = execute(spec, display, cancel)
     console = print_json(result.summary) if options.as_json else out()
     console.print()
-    console.print(render(result.summary))
+    console.print(render(result.summary, console))
     console.print()
     console.print(f"summary  {result.path}", markup=False, soft_wrap=True)
     console.print(f"model    {result.model}", markup=False, soft_wrap=True)
