@@ -21,7 +21,7 @@ from halo_forge.comparison.types import Comparison
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.chart_data import curves, outcome_counts
 from halo_forge.report.html import to_html
-from halo_forge.report.html.charts import Line, line_chart, outcome_chart, pass_at_k_chart
+from halo_forge.report.html.charts import line_chart, outcome_chart, pass_at_k_chart
 from halo_forge.report.html.packing import LARGEST_BYTES, Packed, pack
 from halo_forge.report.html.task_starts import task_starts
 from halo_forge.results.companion_files import ResultEvidence, StoredAnswer
@@ -159,8 +159,8 @@ def test_charts_are_well_formed_and_inside_their_frame() -> None:
         pass_at_k_chart(curves(several)),
         pass_at_k_chart(curves(single)),
         outcome_chart([found]),
-        line_chart("t", [Line("a", [(0, 0), (1, 0)]), Line("b", [(0, 1e9), *((x, 3) for x in range(1, 5))])], "x"),
-        line_chart("t", [Line("a", [(0, 1e-9), *((x * 1e-9, 0) for x in range(1, 5))])], "x"),
+        line_chart("t", {"a": [(0, 0), (1, 0)], "b": [(0, 1e9), *((x, 3) for x in range(1, 5))]}, "x"),
+        line_chart("t", {"a": [(0, 1e-9), *((x * 1e-9, 0) for x in range(1, 5))]}, "x"),
     ):
         root = ET.fromstring(chart)
         _, _, width, height = map(float, root.attrib["viewBox"].split())
@@ -169,7 +169,7 @@ def test_charts_are_well_formed_and_inside_their_frame() -> None:
                 x, y = map(float, pair.split(","))
                 assert 0 <= x <= width
                 assert 0 <= y <= height
-    assert line_chart("t", [Line("a", [(0, 1), (1, 2), (2, 0), (3, 1)])], "x") == ""
+    assert line_chart("t", {"a": [(0, 1), (1, 2), (2, 0), (3, 1)]}, "x") == ""
 
 
 @pytest.mark.parametrize(("samples", "has_chart"), [(4, False), (5, True)])

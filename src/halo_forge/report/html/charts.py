@@ -8,7 +8,7 @@ A table beside each chart has the same data.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -32,13 +32,8 @@ _MAX_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
 _BAR_ROW_HEIGHT, _BAR_HEIGHT = 46, 20  # the row includes the bar's label
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
 
-
-@dataclass(frozen=True, slots=True)
-class Line:
-    """One line of a chart over time or another quantity."""
-
-    name: str
-    points: Sequence[tuple[float, float]]
+Lines = Mapping[str, Sequence[tuple[float, float]]]
+"""The points of each line of a chart, by the line's name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,19 +211,19 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     return _svg(title, body)
 
 
-def line_chart(title: str, lines: Sequence[Line], x_label: str, limit: float = math.inf) -> Markup:
+def line_chart(title: str, lines: Lines, x_label: str, limit: float = math.inf) -> Markup:
     """A line chart whose y axis runs from 0 to at most `limit`; empty if no line has `MIN_POINTS`."""
-    shown = [line for line in lines if len(line.points) > 1]
-    if all(len(line.points) < MIN_POINTS for line in shown):
+    shown = [line for line in lines.values() if len(line) > 1]
+    if all(len(line) < MIN_POINTS for line in shown):
         return Markup("")
-    xs = [x for line in shown for x, _ in line.points]
-    frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), limit))
+    xs = [x for line in shown for x, _ in line]
+    frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line), limit))
     ticks = [(value, f"{value:g}") for value in _tick_values(max(xs))]
     body = _axes(frame, ticks, x_label, title, as_percent=False)
-    for number, line in enumerate(lines):
-        if len(line.points) > 1:
-            path = points((frame.x(x), frame.y(y)) for x, y in line.points)
-            body.append(element("polyline", element("title", line.name), points=path, class_=f"curve {colour(number)}"))
+    for number, (name, line) in enumerate(lines.items()):
+        if len(line) > 1:
+            path = points((frame.x(x), frame.y(y)) for x, y in line)
+            body.append(element("polyline", element("title", name), points=path, class_=f"curve {colour(number)}"))
     return _svg(title, body)
 
 

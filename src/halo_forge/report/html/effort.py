@@ -118,23 +118,23 @@ def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
             yield "of them from the cache", f"{tokens.cached / tokens.prompt:.0%}"
 
 
-def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) -> list[charts.Line]:
+def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) -> charts.Lines:
     """The share of each result's samples in each bin, as a step line."""
     all_values = sorted(itertools.chain(*values_by_row))
     if max(map(len, values_by_row), default=0) < _BINS:  # most bins would be empty
-        return []
+        return {}
     quantile_index = min(len(all_values) - 1, math.ceil(_AXIS_QUANTILE * len(all_values)))
     bin_width = all_values[quantile_index] / _BINS
     if bin_width <= 0:
-        return []
-    lines = []
+        return {}
+    lines = {}
     for row, values in zip(rows, values_by_row, strict=True):
         counts = [0] * _BINS
         for value in values:
             counts[min(_BINS - 1, int(value / bin_width))] += 1
         shares = [100 * count / len(values) for count in counts] if values else []
         steps = [(edge * bin_width, share) for bin_, share in enumerate(shares) for edge in (bin_, bin_ + 1)]
-        lines.append(charts.Line(row.result.name, steps))
+        lines[row.result.name] = steps
     return lines
 
 
@@ -150,7 +150,7 @@ def hardware_section(rows: Sequence[Row]) -> Section | None:
     series = [_series(usage.series) for usage in hardware]
     svg_charts = []
     for name in dict.fromkeys(itertools.chain(*series)):
-        lines = [charts.Line(model, points.get(name, [])) for model, points in zip(models, series, strict=True)]
+        lines = {model: points.get(name, []) for model, points in zip(models, series, strict=True)}
         y_limit = 100.0 if name.endswith("_pct") else math.inf
         svg_charts.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", y_limit))
     remarks = list(dict.fromkeys(line for usage in hardware for line in _remarks(usage)))

@@ -89,8 +89,8 @@ def _sections(run: RaftRun) -> Iterator[Section]:
         yield Section("samples-kept", "Training examples", note=note, texts=texts)
     yield from _rates(run)
     curves = {
-        "Loss": [charts.Line(row.name, list(enumerate(row.training.losses, 1))) for row in run.trainings],
-        "Gradient norm": [charts.Line(row.name, list(enumerate(row.training.grad_norms, 1))) for row in run.trainings],
+        "Loss": {row.name: list(enumerate(row.training.losses, 1)) for row in run.trainings},
+        "Gradient norm": {row.name: list(enumerate(row.training.grad_norms, 1)) for row in run.trainings},
     }
     training_charts = [chart for title, lines in curves.items() if (chart := charts.line_chart(title, lines, "step"))]
     if training_charts:
