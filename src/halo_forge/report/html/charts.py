@@ -61,10 +61,8 @@ def colour(number: int) -> str:
 
 
 def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
-    """The chart of pass@k against k, with interval bands; empty if no result has a pass@k value."""
+    """The chart of pass@k against k, with interval bands. The curves have at least `MIN_POINTS` values of k."""
     ks = sorted({k for curve in curves for k in curve.points})
-    if not ks:
-        return Markup("")
     frame = _Frame(ks[0], ks[-1], _axis_maximum(rate for curve in curves for rate in curve.points.values()), log_x=True)
     body = _axes(frame, [(k, str(k)) for k in _k_ticks(ks)], "k (samples)")
     for number, curve in enumerate(curves):
@@ -73,8 +71,6 @@ def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
 
 
 def _k_ticks(ks: Sequence[int]) -> list[int]:
-    if len(ks) == 1:
-        return list(ks)
     ticks = [k for k in _TICKS_OF_K if ks[0] <= k <= ks[-1]]
     return [*ticks, ks[-1]] if ks[-1] > 1.3 * ticks[-1] else ticks  # closer labels would overlap
 
