@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from halo_forge._util.cache_parts import PARTS
+from halo_forge._util.cache import PARTS
 
 _START = """\
 # The cache

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge._util.cache import cache_root, directory_bytes, own_entries, part_directory, remove_directory
-from halo_forge._util.cache_parts import PARTS
+from halo_forge._util.cache import PARTS, cache_root, directory_bytes, own_entries, part_directory, remove_directory
 from halo_forge._util.text import format_bytes
 from halo_forge.cli.commands.tools import CacheOptions
 from halo_forge.cli.terminal import note, out
