@@ -79,10 +79,10 @@ class Content:
 
     title: str
     headline: str
-    subline: str
-    models: Sequence[str]
-    sections: Sequence[Section]
-    settings: Sequence[tuple[str, Sequence[str], bool]]
+    subline: str = ""
+    models: Sequence[str] = ()
+    sections: Sequence[Section] = ()
+    settings: Sequence[tuple[str, Sequence[str], bool]] = ()
     evidence: str = ""
     runs: Table = ()
     tiles: Sequence[tuple[str, Cell]] = ()

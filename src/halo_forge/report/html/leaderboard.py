@@ -50,7 +50,6 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
     return Content(
         title=", ".join(board.benchmarks),
         headline=board.headline,
-        subline="",
         summary=main_table,
         summary_legend=legend(board),
         verdicts=list(_significant_differences(board)),

@@ -59,9 +59,6 @@ def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
         title=folder,
         headline=f"Runs in {folder}",
         subline=subline if runs else "There is no result or run here yet. A run appears when it starts.",
-        models=(),
-        sections=(),
-        settings=(),
         runs=[dict.fromkeys(_COLUMNS, "") | _row(run) for run in ordered],
     )
 
