@@ -62,17 +62,14 @@ def curves(comparison: Comparison) -> list[Curve]:
     return all_curves
 
 
-def outcome_counts(result: Result, evidence: ResultEvidence) -> OutcomeCounts | None:
-    """Outcomes as stated by the result, or else counted from its samples; ``None`` if neither has them."""
-    counts_by_name = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
-    counts = {outcome: n for outcome in Outcome if (n := counts_by_name.get(outcome.value, 0))}
-    return OutcomeCounts(result.name, counts) if counts else None
-
-
 def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> list[OutcomeCounts]:
-    """The outcome counts of each result that has any. `evidences` is parallel to `results`."""
-    bars = (outcome_counts(result, evidence) for result, evidence in zip(results, evidences, strict=True))
-    return [bar for bar in bars if bar is not None]
+    """The outcomes of each result that has any: as it states them, or else counted from its entry in `evidences`."""
+    bars = []
+    for result, evidence in zip(results, evidences, strict=True):
+        counts_by_name = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
+        if counts := {outcome: n for outcome in Outcome if (n := counts_by_name.get(outcome.value, 0))}:
+            bars.append(OutcomeCounts(result.name, counts))
+    return bars
 
 
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:

@@ -19,7 +19,7 @@ from halo_forge.comparison import Requirement, Rule
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
 from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.report.chart_data import curves, outcome_counts
+from halo_forge.report.chart_data import curves, outcome_bars
 from halo_forge.report.html import to_html
 from halo_forge.report.html.charts import line_chart, outcome_chart, pass_at_k_chart
 from halo_forge.report.html.packing import LARGEST_BYTES, Packed, pack
@@ -153,8 +153,7 @@ def test_a_result_with_totals_only_has_the_points_that_it_states() -> None:
 def test_charts_are_well_formed_and_inside_their_frame() -> None:
     several = build_comparison([result(str(i), PAIRS) for i in range(10)], "0", (1,))
     single = build_comparison([result("a", [(1, 1), (1, 0)]), result("b", [(1, 0), (1, 0)])], "a", (1,))
-    found = outcome_counts(one().rows[0].result, evidence("x", "y"))
-    assert found is not None
+    (found,) = outcome_bars([one().rows[0].result], [evidence("x", "y")])
     for chart in (
         pass_at_k_chart(curves(several)),
         pass_at_k_chart(curves(single)),
@@ -181,13 +180,11 @@ def test_samples_and_outcomes_come_first_and_a_chart_needs_some_points(samples: 
 
 def test_outcomes_are_what_the_result_states_or_what_its_samples_have() -> None:
     stated = changed(result("a", PAIRS), outcomes={"accepted": 3, "time_limit": 2, "odd": 7})
-    found = outcome_counts(stated, ResultEvidence())
-    assert found is not None
+    (found,) = outcome_bars([stated], [ResultEvidence()])
     assert dict(found.counts) == {Outcome.ACCEPTED: 3, Outcome.TIME_LIMIT: 2}
-    counted = outcome_counts(result("a", PAIRS), evidence("x", "y"))
-    assert counted is not None
+    (counted,) = outcome_bars([result("a", PAIRS)], [evidence("x", "y")])
     assert dict(counted.counts) == {Outcome.WRONG_ANSWER: 2}
-    assert outcome_counts(result("a", PAIRS), ResultEvidence()) is None
+    assert outcome_bars([result("a", PAIRS)], [ResultEvidence()]) == []
 
 
 def test_what_makes_the_numbers_doubtful_is_in_red() -> None:
