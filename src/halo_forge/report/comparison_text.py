@@ -10,7 +10,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from halo_forge.comparison.types import Comparison, Pair, Row
+from halo_forge.comparison.types import ALPHA, Comparison, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.numbers import (
@@ -32,7 +32,6 @@ from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
 UNKNOWN = "n/a"
-_ALPHA = 0.05
 _MAX_LISTED_PROBLEMS = 6
 _Z_95 = 1.96  # half of a 95% interval, in standard errors
 
@@ -211,7 +210,7 @@ def _consequence(pair: Pair, difference: float) -> str:
         return f"{count} {_observation(pair)}s are too few: a verdict needs at least {pair.fewest_differing}."
     if pair.differing == 0:
         return f"Every {_observation(pair)} scores the same with both."
-    if pair.p_holm is not None and pair.p_holm <= _ALPHA:
+    if pair.p_holm is not None and pair.p_holm <= ALPHA:
         return "The p-value is small, but a verdict also needs an interval that excludes 0."
     if pair.problems_needed is None or abs(difference) < 5e-4:  # it is shown as 0.0 pts
         return f"{_detectable_gaps(pair)}."
