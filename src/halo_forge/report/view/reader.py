@@ -54,7 +54,7 @@ class RunReader:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._files = _files_of(path)
+        self._files = files_of(path)
         self._stamp: object = None  # when this changes, the run is read again from its start
         self._state: RunState | None = None  # None if the run is finished
         self._watch: RunWatch | None = None  # follows the files of an unfinished run
@@ -241,7 +241,8 @@ class RunReader:
         return {*self._problems, *(self.result().problems or {}), *(problem for problem, _ in keys)}
 
 
-def _files_of(path: Path) -> RunFiles:
+def files_of(path: Path) -> RunFiles:
+    """The files of a run, given its result or its file of samples."""
     try:
         return RunFiles.of(path.with_name(path.name.removesuffix(".samples.jsonl")))
     except (StoreError, ValueError):

@@ -21,7 +21,7 @@ from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
 from halo_forge.report.resource_text import model_names
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
-from halo_forge.report.view.reader import RunReader
+from halo_forge.report.view.reader import RunReader, files_of
 from halo_forge.report.view.search import SearchTerm
 from halo_forge.results.companion_files import ResultEvidence, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
@@ -50,10 +50,7 @@ class Site:
         self._selection = functools.lru_cache(_MAX_CACHED_SELECTIONS)(self._new_selection)
 
     def _reader(self, path: Path) -> RunReader:
-        reader = self._readers.get(path)
-        if reader is None:
-            self._readers[path] = reader = RunReader(path)
-        return reader
+        return self._readers.setdefault(path, RunReader(path))
 
     def _new_selection(self, paths: tuple[Path, ...]) -> Selection:
         return Selection([self._reader(path) for path in paths], self.catalogue)
@@ -223,21 +220,17 @@ class Selection:
 
 def _changed_at(result: Path) -> float:
     """When a run last wrote one of its files, in Unix seconds."""
-    paths = [result, *(_companion_file(result, suffix) for suffix in (".run.json", ".samples.jsonl", ".steps.jsonl"))]
-    return max(path.stat().st_mtime for path in paths if path.exists())
+    files = files_of(result)
+    return max(path.stat().st_mtime for path in (result, files.run, files.samples, files.steps) if path.exists())
 
 
 def _started_at(result: Path) -> float:
     """When a run started its first sample, or else `_changed_at`. File times change on copying or resuming."""
-    with suppress(OSError, ValueError), _companion_file(result, ".samples.jsonl").open("rb") as samples:
+    with suppress(OSError, ValueError), files_of(result).samples.open("rb") as samples:
         times = decode_judged(samples.readline()).times
         if (started := times.generation_started_at or times.judging_started_at) is not None:
             return started
     return _changed_at(result)
-
-
-def _companion_file(result: Path, suffix: str) -> Path:
-    return result.with_name(result.name.removesuffix(".json") + suffix)
 
 
 def _digest(value: object) -> str:
