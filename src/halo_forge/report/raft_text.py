@@ -8,14 +8,16 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
+from pathlib import Path
 
 from rich.console import Console, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
-from halo_forge.errors import pluralise
+from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines, severity_of
 from halo_forge.report.comparison_terminal import fitted_tables, paragraphs
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
@@ -336,6 +338,18 @@ def dropped_table(run: RaftRun) -> list[dict[str, str]]:
         {"samples": reason, **{name: str(count.get(reason, 0)) for name, count in counts.items()}}
         for reason in ("kept", *reasons)
     ]
+
+
+@contextmanager
+def summary_errors(file: Path) -> Iterator[None]:
+    """Turn the exceptions that reading and describing a damaged summary raise into a `ResultFileError`."""
+    try:
+        yield
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError) as error:
+        what = f"it has no {error}" if isinstance(error, KeyError) else str(error)
+        raise ResultFileError(
+            f"{quote_path(str(file))}: a damaged summary of RAFT ({what}); run the command of its run again"
+        ) from None
 
 
 def render(summary: JSONObject, console: Console) -> RenderableType:

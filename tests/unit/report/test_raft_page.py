@@ -177,6 +177,8 @@ def test_a_damaged_summary_is_one_line(tmp_path: Path, key: str) -> None:
     for damaged in ({k: v for k, v in summary().items() if k != key}, summary() | {key: "x"}):
         with pytest.raises(ResultFileError, match="a damaged summary of RAFT"):
             write_raft_page(tmp_path / "x.html", damaged, tmp_path / "summary.json")
+        with pytest.raises(ResultFileError, match="a damaged summary of RAFT"):
+            report_raft((tmp_path / "summary.json", damaged), None, {})
 
 
 @pytest.mark.slow

@@ -210,7 +210,9 @@ def report_raft(summary_file: tuple[Path, JSONObject], html: str | None, refused
         from halo_forge.report import raft_text
 
         console = out()
-        console.print(raft_text.render(summary, console))
+        with raft_text.summary_errors(file):
+            view = raft_text.render(summary, console)
+        console.print(view)
         return
     run_files = raft_outputs(RunPaths(file.parent), exports=False)
     declare(reads=[file, *(output.path for output in run_files)], writes=[page])
