@@ -8,16 +8,18 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
 
-from rich.console import Console, ConsoleOptions, RenderableType
+from rich.console import Console, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
-from halo_forge.errors import pluralise
+from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines, severity_of
-from halo_forge.report.comparison_terminal import fitted_tables
+from halo_forge.report.comparison_terminal import fitted_tables, paragraphs
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
 from halo_forge.report.numbers import (
     format_bounds,
@@ -27,12 +29,13 @@ from halo_forge.report.numbers import (
     format_seconds,
     format_significant,
 )
-from halo_forge.report.raft_verdict import verdict_sentence
 from halo_forge.results.raft_run import (
     BASELINE,
     BETTER,
+    GAIN,
     SHAM,
     UNDECIDED,
+    UNLIKE,
     WORSE,
     Cycle,
     Dropped,
@@ -47,6 +50,31 @@ FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from 
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
 _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
 _DETAILS = ("energy", "gradient norm", "steps", "time", "compile rate", "loss")  # the least needed columns first
+_CLAIMS = {
+    BETTER: "The trained model beats the untrained one under greedy decoding",
+    WORSE: "The trained model is worse than the untrained one under greedy decoding",
+    UNDECIDED: "The trained model is not shown to beat the untrained one under greedy decoding",
+    UNLIKE: "The two models were not measured alike, so neither is shown to be better under greedy decoding",
+}
+
+
+def verdict_sentence(run: RaftRun) -> str:
+    """The opening sentence of a run's summary."""
+    losses = [f"{test.prompts}, by {_amount(test.gain)}" for test in run.also if test.gain.verdict == WORSE]
+    end = f"; it got worse on {' and on '.join(losses)}." if losses else "."
+    if not run.tests:
+        subject = "No held-out problem of the set" if run.also else "Nothing"
+        return f"{subject} was tested, so whether the model became better is not known{end}"
+
+    temperature = run.plan["tested"]["temperature"]
+    sampled = f"{_amount(run.differences[GAIN][0])} at temperature {temperature:g}"
+    if run.greedy is None:
+        reason = "" if run.greedy_skipped is None else f", because {run.greedy_skipped}"
+        return f"The trained model's pass@1 changed by {sampled}, but greedy decoding was not tested{reason}{end}"
+
+    gain = run.greedy.gain
+    gains = _amount(gain) if temperature == 0 else f"{_amount(gain)} greedily, and by {sampled}"
+    return f"{_CLAIMS[gain.verdict]}: pass@1 changed by {gains}{end}"
 
 
 def headline(run: RaftRun) -> str:
@@ -97,6 +125,12 @@ def all_differences(run: RaftRun) -> dict[str, list[PairedDifference]]:
         for pair, differences in test.differences.items():
             by_pair.setdefault(pair, []).append(replace(differences[0], measure=name))
     return {pair: [*further, *run.differences.get(pair, ())] for pair, further in by_pair.items()}
+
+
+def _amount(difference: PairedDifference) -> str:
+    low, high = difference.low, difference.high
+    bounds = "no interval" if low is None or high is None else format_bounds(low, high)
+    return f"{format_points(difference.value)} points ({bounds})"
 
 
 def difference_in_words(difference: PairedDifference) -> str:
@@ -306,40 +340,42 @@ def dropped_table(run: RaftRun) -> list[dict[str, str]]:
     ]
 
 
-def render(summary: JSONObject) -> RenderableType:
+@contextmanager
+def summary_errors(file: Path) -> Iterator[None]:
+    """Turn the exceptions that reading and describing a damaged summary raise into a `ResultFileError`."""
+    try:
+        yield
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError) as error:
+        what = f"it has no {error}" if isinstance(error, KeyError) else str(error)
+        raise ResultFileError(
+            f"{quote_path(str(file))}: a damaged summary of RAFT ({what}); run the command of its run again"
+        ) from None
+
+
+def render(summary: JSONObject, console: Console) -> RenderableType:
     """Render a summary of `halo_forge.training.summary`. Tables are split if the window is too narrow."""
-    return _RunView(read_run(summary))
+    run = read_run(summary)
+    cycles, warnings = cycle_table(run), list(warning_lines(run, is_brief=not is_verbose()))
+    shown_cycles = cycles if is_verbose() else _narrowed(cycles, console)
+    tables = fitted_tables(shown_cycles, console) + fitted_tables(measure_table(run), console)
+
+    notes = list(map(Text, sentences(run)))
+    if shown_cycles != cycles or warnings != list(warning_lines(run)):
+        notes.append(Text("--verbose shows all columns, and the warnings of every set.", "dim"))
+    return paragraphs(
+        [Text(verdict_sentence(run), "bold"), Text(headline(run))],
+        *([table] for table in tables),
+        warnings,
+        *(_pair_lines(pair, differences) for pair, differences in all_differences(run).items()),
+        notes,
+    )
 
 
-@dataclass(frozen=True, slots=True)
-class _RunView:
-    run: RaftRun
-
-    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
-        run = self.run
-        yield Text(verdict_sentence(run), "bold")
-        yield Text(headline(run))
-        cycles, warnings = cycle_table(run), list(warning_lines(run, is_brief=not is_verbose()))
-        shown_cycles = cycles if is_verbose() else _narrowed(cycles, console)
-        for rows in (shown_cycles, measure_table(run)):
-            for table in fitted_tables(rows, console):
-                yield Text()
-                yield table
-        if warnings:
-            yield Text()
-            yield from warnings
-
-        for pair, differences in all_differences(run).items():
-            yield Text()
-            yield Text(pair_label(pair), "bold")
-            for difference in differences:
-                line = Text(difference_in_words(difference), _VERDICT_STYLES.get(difference.verdict, ""))
-                yield Padding.indent(line, 2)
-
-        yield Text()
-        yield from map(Text, sentences(run))
-        if shown_cycles != cycles or warnings != list(warning_lines(run)):
-            yield Text("--verbose shows all columns, and the warnings of every set.", "dim")
+def _pair_lines(pair: str, differences: list[PairedDifference]) -> Iterator[RenderableType]:
+    yield Text(pair_label(pair), "bold")
+    for difference in differences:
+        line = Text(difference_in_words(difference), _VERDICT_STYLES.get(difference.verdict, ""))
+        yield Padding.indent(line, 2)
 
 
 def _narrowed(cycles: Table, console: Console) -> Table:

@@ -8,7 +8,7 @@ A table beside each chart has the same data.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -32,13 +32,8 @@ _MAX_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
 _BAR_ROW_HEIGHT, _BAR_HEIGHT = 46, 20  # the row includes the bar's label
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
 
-
-@dataclass(frozen=True, slots=True)
-class Line:
-    """One line of a chart over time or another quantity."""
-
-    name: str
-    points: Sequence[tuple[float, float]]
+Lines = Mapping[str, Sequence[tuple[float, float]]]
+"""The points of each line of a chart, by the line's name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +61,8 @@ def colour(number: int) -> str:
 
 
 def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
-    """The chart of pass@k against k, with interval bands; empty if no result has a pass@k value."""
+    """The chart of pass@k against k, with interval bands. The curves have at least `MIN_POINTS` values of k."""
     ks = sorted({k for curve in curves for k in curve.points})
-    if not ks:
-        return Markup("")
     frame = _Frame(ks[0], ks[-1], _axis_maximum(rate for curve in curves for rate in curve.points.values()), log_x=True)
     body = _axes(frame, [(k, str(k)) for k in _k_ticks(ks)], "k (samples)")
     for number, curve in enumerate(curves):
@@ -78,8 +71,6 @@ def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
 
 
 def _k_ticks(ks: Sequence[int]) -> list[int]:
-    if len(ks) == 1:
-        return list(ks)
     ticks = [k for k in _TICKS_OF_K if ks[0] <= k <= ks[-1]]
     return [*ticks, ks[-1]] if ks[-1] > 1.3 * ticks[-1] else ticks  # closer labels would overlap
 
@@ -216,19 +207,19 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     return _svg(title, body)
 
 
-def line_chart(title: str, lines: Sequence[Line], x_label: str, limit: float = math.inf) -> Markup:
+def line_chart(title: str, lines: Lines, x_label: str, limit: float = math.inf) -> Markup:
     """A line chart whose y axis runs from 0 to at most `limit`; empty if no line has `MIN_POINTS`."""
-    shown = [line for line in lines if len(line.points) > 1]
-    if all(len(line.points) < MIN_POINTS for line in shown):
+    shown = [line for line in lines.values() if len(line) > 1]
+    if all(len(line) < MIN_POINTS for line in shown):
         return Markup("")
-    xs = [x for line in shown for x, _ in line.points]
-    frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), limit))
+    xs = [x for line in shown for x, _ in line]
+    frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line), limit))
     ticks = [(value, f"{value:g}") for value in _tick_values(max(xs))]
     body = _axes(frame, ticks, x_label, title, as_percent=False)
-    for number, line in enumerate(lines):
-        if len(line.points) > 1:
-            path = points((frame.x(x), frame.y(y)) for x, y in line.points)
-            body.append(element("polyline", element("title", line.name), points=path, class_=f"curve {colour(number)}"))
+    for number, (name, line) in enumerate(lines.items()):
+        if len(line) > 1:
+            path = points((frame.x(x), frame.y(y)) for x, y in line)
+            body.append(element("polyline", element("title", name), points=path, class_=f"curve {colour(number)}"))
     return _svg(title, body)
 
 
