@@ -249,3 +249,17 @@ def test_a_call_that_the_template_cannot_show_is_refused(
 ) -> None:
     with pytest.raises((SampleFileError, TemplateRefused), match=says):
         read([row_with_other_tools()], student(template), tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("template", "text"),
+    [
+        ("gptoss", "<|channel|>final<|message|>  a<|return|>"),
+        ("qwen3", "<think>\n\n</think>\n\n  a<|im_end|>\n"),
+        ("llama3_1", "  a<|eot_id|>"),  # its template would strip the indentation
+    ],
+)
+def test_a_single_answer_gets_what_the_template_adds(
+    student: Student, words: Any, tmp_path: Path, template: str, text: str
+) -> None:
+    assert learned(read([{"prompt": "q", "completion": "  a"}], student(template), tmp_path), words) == [text]

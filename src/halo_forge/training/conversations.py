@@ -135,11 +135,17 @@ class _Encoder:
             self._messages = list(map(_without_thought, self._messages))
             has_thoughts = False
         is_one_text = len(answers) == 1 and not has_thoughts and not self._conversation.tools
-        if is_one_text or not self._tokenizer.has_template:
+        if not self._tokenizer.has_template or (is_one_text and self._is_written_plainly(answers[0])):
             return [self._plain_example(position) for position in answers]
         sequences = list(self._sequences())
         self.remarks[Remark.SPLIT] += len(sequences) - 1
         return [self._tokenized(parts) for parts in sequences]
+
+    def _is_written_plainly(self, position: int) -> bool:
+        """Whether the template adds nothing to an answer, such as gpt-oss's channel. It may still strip indentation."""
+        prompt = self._render(self._messages[:position])
+        answer, _ = self._answer_text(position, prompt)
+        return answer in self._without_template(prompt, self._messages[position])
 
     def _plain_example(self, position: int) -> Example:
         prompt = self._tokenizer.encode_messages(self._messages[:position], self._conversation.name)
