@@ -162,7 +162,7 @@ def read_data(
         ModelError: the model's chat template refuses a conversation.
         Cancelled: `cancel` was set.
     """
-    source = Source(name, SampleFileError, COLUMNS if columns is None else frozenset(columns.prompt))
+    source = Source(name, SampleFileError, COLUMNS if columns is None else columns.names)
     reader = _Reader(source, tokenizer, max_length, columns)
     # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
     if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):

@@ -43,6 +43,10 @@ class Columns(NamedTuple):
     prompt: Sequence[str]
     answer: Sequence[str]
 
+    @property
+    def names(self) -> frozenset[str]:
+        return frozenset({*self.prompt, *self.answer})
+
 
 class Row:
     """A row whose columns may have any letter case.
@@ -58,7 +62,9 @@ class Row:
         self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
 
     def is_bad(self) -> bool:
-        return any(not _as_flag(self._take(name)) for name in _MARKS if _as_flag(self._cells.get(name)) is not None)
+        named = () if self._columns is None else self._columns.names
+        marks = [name for name in _MARKS if name not in named and _as_flag(self._cells.get(name)) is not None]
+        return not all(_as_flag(self._take(name)) for name in marks)
 
     def converted(self, *, as_chat: bool) -> JSONObject:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""

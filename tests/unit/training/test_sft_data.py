@@ -203,6 +203,19 @@ def test_the_user_can_name_the_columns(file: Callable[..., str]) -> None:
         SftSpec(model="m", data="d", prompt_columns="a", answer_columns="A")
 
 
+def read_named(name: str, prompt: str, answer: str) -> list[tuple[str, str]]:
+    return shown(read_data(name, CHAT, LONG, threading.Event(), Columns(prompt.split(), answer.split())).examples)
+
+
+def test_a_named_column_is_no_mark(file: Callable[..., str]) -> None:
+    rows = file({"code": "q", "label": 0}, {"code": "r", "label": 1, "verified": False})
+    assert read_named(rows, "code", "label") == [("[u:q]", "0|")]
+
+
+def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[..., str]) -> None:
+    assert read_named(file("Ask Me,Say It", "q,a"), "ask_me", "say_it") == [("[u:q]", "a|")]
+
+
 def test_answers_with_a_column_of_tests_are_no_broken_problem_set(file: Callable[..., str]) -> None:
     assert as_problem_set(file({"input": "q", "answer": "a", "test_cases": "assert a"})) is None
     with pytest.raises(ProblemFileError):
