@@ -40,7 +40,7 @@ from halo_forge.training.conversations import (
 )
 from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
-from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, parse_if_json
+from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, continued, parse_if_json
 from halo_forge.types import JSONObject, PromptStyle
 
 _ROLES = ("system", "user", "assistant", "tool")
@@ -284,7 +284,9 @@ class _Reader:
             tokens = self.tokenizer.encode_answer(prompt)
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
-            return self._conversation(replace(record, data={"messages": chatml_messages(prompt + completion) or turns}))
+            if messages := chatml_messages(prompt + completion):
+                turns = continued(messages[: prompt.count("<|im_end|>")], messages)
+            return self._conversation(replace(record, data={"messages": turns}))
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[Fingerprint.of_text(prompt)])
 
     def _is_in_own_template(self, prompt: str, record: Record) -> bool:

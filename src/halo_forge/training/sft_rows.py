@@ -81,12 +81,10 @@ class Row:
             if "text" in self.unread and (question is None or is_in_text):
                 return {"text": self._take("text")}
 
-        if isinstance(question, str) and any("role" in item for item in as_objects(parse_if_json(question))):  # in CSV
+        if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), as_objects(parse_if_json(answer)) or answer
-        if as_objects(question) or as_objects(answer):  # TRL's conversational pair
-            # Its prompt may have answers too, which are not to be learned.
-            earlier = [{**turn, "weight": 0} if isinstance(turn, dict) else turn for turn in _turns("user", question)]
-            return self._conversation(earlier + _turns("assistant", answer))
+        if question and answer and (as_objects(question) or as_objects(answer)):  # TRL's conversational pair
+            return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
         if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
@@ -99,17 +97,18 @@ class Row:
             question += "\n"  # only a `prompt` is written so that its answer can follow at once
         return {"prompt": question, "completion": answer}
 
-    def _present(self, names: tuple[str, ...]) -> list[str]:
+    def _present(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if name in self.unread or (name == "messages" and name in self._cells)]
 
     def _is_in_text(self, value: object) -> bool:
         return str(value) in str(self._cells.get("text"))
 
-    def _joined(self, names: Sequence[str]) -> str | None:
-        """The values of these columns as paragraphs. A row may lack some of them."""
-        values = [value for name in names if (value := self._take(name)) not in (None, "", [])]
-        paragraphs = [value if isinstance(value, str) else json.dumps(value, ensure_ascii=False) for value in values]
-        return "\n\n".join(paragraphs) or None
+    def _joined(self, names: Sequence[str]) -> Any:
+        """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
+        values = [self._take(name) for name in self._present(names)]
+        if len(values) == 1 and _are_messages(values[0]):
+            return values[0]
+        return "\n\n".join(map(_as_text, values)) or None
 
     def _has_text(self, names: list[str]) -> bool:
         return any(isinstance(self._cells[name], str) for name in names)
@@ -162,6 +161,13 @@ class Row:
         return {"messages": messages, "tools": self._take("tools")}
 
 
+def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
+    """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
+    if completion[: len(prompt)] == prompt:
+        completion = completion[len(prompt) :]
+    return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
+
+
 def chatml_messages(text: str) -> list[JSONObject] | None:
     """The messages of a text that is written in ChatML, as Qwen's template does; ``None`` for any other text."""
     if not text.strip() or _CHATML_TURN.sub("", text).strip():
@@ -183,6 +189,14 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
         case [dict(instance)]:
             return {name: value for name, value in data.items() if name != "instances"} | instance
     return data
+
+
+def _are_messages(value: object) -> bool:
+    return any(item.keys() >= {"role", "content"} for item in as_objects(value))
+
+
+def _as_text(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False, default=str) if isinstance(value, list | dict | bool) else str(value)
 
 
 def _is_missing(value: object) -> bool:

@@ -8,6 +8,7 @@ import json
 import shutil
 import threading
 from collections.abc import Callable
+from datetime import date
 from pathlib import Path
 from typing import Any, cast
 
@@ -18,7 +19,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.training.examples import Example, context_length, load_tokenizer
 from halo_forge.training.sft_data import as_problem_set, read_data
-from halo_forge.training.sft_rows import Columns
+from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import PromptStyle
 
@@ -176,6 +177,11 @@ def chatml(*turns: dict[str, str]) -> str:
         ),
         ({"text": chatml(*TURNS[:3])}, [("[s:s][u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant\n", "completion": "a"}, [("[u:q]", "a|")]),
+        (
+            {"prompt": chatml(*TURNS[:4]) + "<|im_start|>assistant\n", "completion": "b"},
+            [("[s:s][u:q][a:a][u:r]", "b|")],
+        ),
+        ({"input": '[{"role": "admin"}]', "output": "a"}, [('[u:[{"role": "admin"}]]', "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
@@ -214,6 +220,12 @@ def test_a_named_column_is_no_mark(file: Callable[..., str]) -> None:
 
 def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[..., str]) -> None:
     assert read_named(file("Ask Me,Say It", "q,a"), "ask_me", "say_it") == [("[u:q]", "a|")]
+
+
+def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> None:
+    assert read_named(file({"prompt": "q", "chosen": TURNS[1:3]}), "prompt", "chosen") == [("[u:q]", "a|")]
+    row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
+    assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
 
 def test_answers_with_a_column_of_tests_are_no_broken_problem_set(file: Callable[..., str]) -> None:
@@ -265,6 +277,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"completion": "a"}, "'prompt' is missing; give 'prompt' and 'completion', or 'messages'"),
         ({"prompt": "q"}, "'completion' is missing"),
         ({"prompt": "q", "completion": None}, "'completion' is missing"),
+        ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "'completion' must be a string"),
         ({"text": " "}, "'text' is empty"),
