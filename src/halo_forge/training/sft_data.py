@@ -299,7 +299,7 @@ class _Reader:
 
     def _text(self, text: str, record: Record) -> Encoded:
         """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
-        if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)) is not None:
+        if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation(replace(record, data={"messages": messages}))
         first, *rest = self.tokenizer.encode_text(text)
         if rest[:1] == [first] and rest == self.tokenizer.encode_answer(text):

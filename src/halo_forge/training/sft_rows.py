@@ -29,6 +29,7 @@ _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
+_SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 
@@ -168,10 +169,10 @@ def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
 
 
-def chatml_messages(text: str) -> list[JSONObject] | None:
-    """The messages of a text that is written in ChatML, as Qwen's template does; ``None`` for any other text."""
-    if not text.strip() or _CHATML_TURN.sub("", text).strip():
-        return None
+def chatml_messages(text: str) -> list[JSONObject]:
+    """The messages of a text that is written in ChatML, as Qwen's template does; empty for any other text."""
+    if not _SPECIAL_TOKENS.fullmatch(_CHATML_TURN.sub("", text)):
+        return []
     return [_message({"role": role, "content": content}) for role, content in _CHATML_TURN.findall(text)]
 
 

@@ -182,6 +182,7 @@ def chatml(*turns: dict[str, str]) -> str:
             [("[s:s][u:q][a:a][u:r]", "b|")],
         ),
         ({"input": '[{"role": "admin"}]', "output": "a"}, [('[u:[{"role": "admin"}]]', "a|")]),
+        ({"text": f"<s>{chatml(*TURNS[:3])}<|im_end|>"}, [("[s:s][u:q]", "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
