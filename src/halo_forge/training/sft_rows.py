@@ -102,7 +102,7 @@ class Row:
         return [name for name in names if name in self.unread or (name == "messages" and name in self._cells)]
 
     def _is_in_text(self, value: object) -> bool:
-        return str(value) in str(self._cells.get("text"))
+        return str(value) in str(self._cells.get("text", ""))
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""

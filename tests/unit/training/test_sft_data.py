@@ -162,6 +162,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"input": "q", "output": "so: a", "solution": "a"}, [("[u:q]", "so: a|")]),
         ({"text": "q", "code": "a"}, [("[u:q]", "a|")]),
         ({"title": "t", "description": "q", "solution": "a"}, [("[u:t\n\nq]", "a|")]),
+        ({"title": "t", "description": "q", "answer": "No"}, [("[u:t\n\nq]", "No|")]),
         ({"question": "q", "gold_sql": "a"}, [("[u:q]", "a|")]),
         ({"Instruction": "q", "Response": ["a"]}, [("[u:q]", "a|")]),
         ({"instruction": "q", "instances": [{"input": "i", "output": "a"}]}, [("[u:q\n\ni]", "a|")]),
