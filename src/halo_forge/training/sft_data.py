@@ -279,7 +279,7 @@ class _Reader:
 
     def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:
-            tokens = self.tokenizer.encode_text(prompt)
+            tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt, record):
             tokens = self.tokenizer.encode_answer(prompt)
         else:
@@ -301,11 +301,14 @@ class _Reader:
         """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation(replace(record, data={"messages": messages}))
+        first, *rest = self._raw_tokens(text)
+        answer = tuple(rest) if has_end_token(self.tokenizer, text) else with_end(self.tokenizer, rest)
+        return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
+
+    def _raw_tokens(self, text: str) -> list[int]:
         first, *rest = self.tokenizer.encode_text(text)
-        if rest[:1] == [first] and rest == self.tokenizer.encode_answer(text):
-            del rest[0]  # the tokenizer has added BOS to a text that has its own
-        has_end = has_end_token(self.tokenizer, text)
-        return Encoded([Example((first,), tuple(rest) if has_end else with_end(self.tokenizer, rest))])
+        has_own_bos = rest[:1] == [first] and rest == self.tokenizer.encode_answer(text)
+        return rest if has_own_bos else [first, *rest]
 
     def _conversation(self, record: Record) -> Encoded:
         data = checked(ConversationRecord, record, self.source)

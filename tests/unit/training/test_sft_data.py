@@ -17,6 +17,7 @@ import pytest
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.problems.fingerprints import Fingerprint, matches
 from halo_forge.training.examples import Example, context_length, load_tokenizer
 from halo_forge.training.sft_data import as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns, Row
@@ -504,3 +505,15 @@ def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: C
     unlearned = {"messages": [TURNS[3], TURNS[4] | {"weight": 0}]}
     data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
     assert (len(data.examples), len(data.fingerprints)) == (1, 1)
+
+
+def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Letters, "encode_text", lambda self, text: self.encode_answer(f"^{text}"))
+    rows = file(PAIR, {**PAIR, "prompt": "^q"}, {"text": "^q"})
+    assert shown(read(rows, BASE)) == [("^q", "a|"), ("^q", "a|"), ("^", "q|")]
+
+
+def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) -> None:
+    prompt = "Write a function that adds up the even numbers of a list."
+    data = read_data(file({"text": f"{prompt}\n\ndef f(x): ..."}), BASE, LONG, threading.Event())
+    assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0}]
