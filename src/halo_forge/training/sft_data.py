@@ -249,6 +249,7 @@ class _Reader:
             raise unusable[0]
         if bad_rows and not good_rows:
             raise self.source.invalid("every row is marked as bad, such as by a 'label' that is false; give good rows")
+        all_encoded.notes.extend(f"note: {note}" for note in self.source.notes)
         if unusable:
             all_encoded.notes.append(f"note: {pluralise(len(unusable), 'row')} left out, such as {unusable[0]}")
         if bad_rows:

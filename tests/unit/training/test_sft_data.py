@@ -517,3 +517,8 @@ def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) 
     prompt = "Write a function that adds up the even numbers of a list."
     data = read_data(file({"text": f"{prompt}\n\ndef f(x): ..."}), BASE, LONG, threading.Event())
     assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0}]
+
+
+def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
+    (tmp_path / "a.csv").write_text("prompt,completion\nü,a\n", encoding="cp1252")
+    assert "is read as Windows-1252" in read_data(str(tmp_path / "a.csv"), CHAT, LONG, threading.Event()).notes[0]
