@@ -21,6 +21,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, model_validator
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
+from halo_forge._util.tables import without_null
 from halo_forge.errors import Cancelled, ProblemFileError, SampleFileError, UserError, first_line, pluralise, quote
 from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.directories import is_hub_id
@@ -205,13 +206,12 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
     import datasets
 
     try:
-        data = datasets.load_dataset(name, split="train")
+        for number, row in enumerate(datasets.load_dataset(name, split="train"), start=1):
+            yield Record(number, without_null(row), unit="row")
     except Exception as error:  # the library passes on any exception of its own dependencies
         raise source.invalid(
             f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file"
         ) from error
-    for number, row in enumerate(data, start=1):
-        yield Record(number, {key: value for key, value in row.items() if value is not None}, unit="row")
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,12 +14,13 @@ from typing import Any, cast
 
 import pytest
 
+from halo_forge._util.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint, matches
 from halo_forge.training.examples import Example, context_length, load_tokenizer
-from halo_forge.training.sft_data import as_problem_set, read_data
+from halo_forge.training.sft_data import _hub_records, as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import PromptStyle
@@ -414,6 +415,13 @@ class TestHub:
         rows[1]["messages"] = None
         with pytest.raises(SampleFileError, match=r"^org/data: row 2: 'prompt' is missing"):
             read("org/data")
+
+    @pytest.mark.engines("datasets")
+    def test_a_call_does_not_get_the_arguments_of_other_calls(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        datasets = pytest.importorskip("datasets")
+        rows = [{"messages": calling({"path": "a"})}, {"messages": calling({"line": 1})}]
+        monkeypatch.setattr(datasets, "load_dataset", lambda *_, **__: datasets.Dataset.from_list(rows))
+        assert [record.data for record in _hub_records("org/data", Source("org/data", SampleFileError))] == rows
 
 
 # A real tokenizer
