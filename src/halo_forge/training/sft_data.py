@@ -226,12 +226,14 @@ class _Reader:
     def read(self, records: Iterable[Record], cancel: threading.Event) -> Encoded:
         all_encoded = Encoded()
         unread: dict[str, str] = {}
+        absent = set(self.columns.names if self.columns else ())
         unusable: list[UserError] = []
         good_rows = bad_rows = 0
         for record in records:
             if cancel.is_set():
                 raise Cancelled("stopped")
             row = Row(record.data, self.columns)
+            absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
             if row.is_bad():
                 bad_rows += 1
                 continue
@@ -245,6 +247,8 @@ class _Reader:
                 good_rows += 1
                 unread |= row.unread
 
+        if absent:
+            raise self.source.invalid(f"no row has the column {quote(min(absent))}; correct its name")
         if len(unusable) > _MAX_UNUSABLE_SHARE * (good_rows + len(unusable)):
             raise unusable[0]
         if bad_rows and not good_rows:

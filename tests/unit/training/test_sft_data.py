@@ -232,6 +232,11 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
     assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
 
+def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
+        read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
+
+
 def test_answers_with_a_column_of_tests_are_no_broken_problem_set(file: Callable[..., str]) -> None:
     assert as_problem_set(file({"input": "q", "answer": "a", "test_cases": "assert a"})) is None
     with pytest.raises(ProblemFileError):
