@@ -45,7 +45,7 @@ from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, c
 from halo_forge.types import JSONObject, PromptStyle
 
 _ROLES = ("system", "user", "assistant", "tool")
-_ANSWER_KEYS = ("response", "output", "answer", "conversations")  # not read as a reference solution
+_ANSWER_KEYS = ("response", "output", "answer", "sql", "target", "conversations")  # not read as a reference solution
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 _TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
@@ -189,8 +189,8 @@ def as_problem_set(name: str) -> ProblemSet | None:
         first = next(read_records(stream, source), None)
     if first is None or not first.data.keys().isdisjoint({"completion", "messages"}) or not has_tests(first.data):
         return None
-    without_answers = {key: value for key, value in first.data.items() if key not in _ANSWER_KEYS}
-    has_answer = not first.data.keys().isdisjoint(_ANSWER_KEYS)
+    without_answers = {key: value for key, value in first.data.items() if key.lower() not in _ANSWER_KEYS}
+    has_answer = len(without_answers) < len(first.data)
     try:
         problems = load_problems(name)
     except ProblemFileError:
