@@ -227,7 +227,7 @@ def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
     first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
     # In a short training, batch noise can exceed `MAX_LOSS_FACTOR`, unless both means cover the same examples.
     is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
-    if is_comparable and last > MAX_LOSS_FACTOR * first:
+    if is_comparable and last > max(MAX_LOSS_FACTOR * first, _CONVERGED_LOSS):
         raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
 
 

@@ -221,6 +221,10 @@ def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
     check_losses(steps_of([min(loss, 1.5) for loss in losses]), pass_steps)
 
 
+def test_noise_in_a_loss_near_0_is_no_rise() -> None:
+    check_losses(steps_of([0.001] * 4 + [0.002] * 4), 4)
+
+
 def test_a_few_different_batches_do_not_show_a_rise() -> None:
     check_losses(steps_of([1.0, 1.0, 1.6, 1.6]), 4)
 
