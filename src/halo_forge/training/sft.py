@@ -37,7 +37,7 @@ from halo_forge.training.conversations import Encoded, remark_lines
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.held_out import without_own_tests
-from halo_forge.training.job import ADAPTER, FINAL_MODEL, read_figures
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
 from halo_forge.training.outputs import model_folders, training_outputs
 from halo_forge.training.phases import Trainer, check_installed, measure_training
 from halo_forge.training.plan import PLAN, CyclePaths
@@ -221,8 +221,12 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     """Refuse a finished model that was trained with settings other than `requested`."""
     advice = "choose another --output, or keep it aside with --fresh"
     try:
-        stored: JSONObject = dict(json.loads(paths.record.read_bytes())["asked"])
-        changes = differences(_comparable_identity(stored), _comparable_identity(requested))
+        record = json.loads(paths.record.read_bytes())
+        changes = differences(_comparable_identity(record["asked"]), _comparable_identity(requested))
+        if not changes and record.get("halo_forge") == __version__:  # earlier releases counted the steps differently
+            trained = record["training"]
+            steps = TrainSettings.from_json(requested["settings"]).total_steps(trained["examples"])
+            changes = differences({"steps": trained["steps"]}, {"steps": steps})
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
         raise StoreError(f"{paths.record} is damaged; {advice}") from None
     if changes:
@@ -232,5 +236,6 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
 
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
-    """The identity without `TrainSettings.steps`: the user can't set it, and earlier releases had other values."""
-    return identity | {"settings": identity["settings"] | {"steps": None}}
+    """The identity without what may differ for the same model, such as the path of a file with the same content."""
+    data = {"data": None} if identity.get("data_sha256") else {}
+    return identity | data | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

@@ -17,10 +17,12 @@ from halo_forge.training.outputs import model_folders, raft_outputs, training_ou
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.sft import (
     SftPaths,
+    _identity,
     _refuse_other_settings,
     _refuse_other_uses,
 )
 from halo_forge.training.spec import SftSpec, weight_type
+from halo_forge.version import __version__
 
 PLAIN = {"model": "m", "data": "a.jsonl"}
 
@@ -181,3 +183,16 @@ def test_other_settings_are_named_and_a_record_that_is_none_too(tmp_path: Path) 
     place.record.unlink()
     with pytest.raises(StoreError, match="is damaged"):
         _refuse_other_settings(place, asked)
+
+
+def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) -> None:
+    def asked(data: str = f"{tmp_path}/a.jsonl", **settings: Any) -> dict[str, Any]:
+        return _identity(SftSpec(model="m", data=data, **settings), Path("m"))
+
+    (tmp_path / "a.jsonl").write_text("{}")
+    place = SftPaths(tmp_path)
+    record = {"asked": asked(), "halo_forge": __version__, "training": {"examples": 24, "steps": 30}}
+    place.record.write_text(json.dumps(record))
+    _refuse_other_settings(place, asked(f"{tmp_path}/./a.jsonl", micro_batch=1))
+    with pytest.raises(StoreError, match="steps: 30 there, 9 now"):
+        _refuse_other_settings(place, asked(epochs=3))
