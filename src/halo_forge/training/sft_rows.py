@@ -84,7 +84,7 @@ class Row:
 
         if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), as_objects(parse_if_json(answer)) or answer
-        if question and answer and (as_objects(question) or as_objects(answer)):  # TRL's conversational pair
+        if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
         if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
