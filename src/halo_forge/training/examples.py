@@ -103,7 +103,8 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
 
 def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
     """An answer with its thinking. `tag` is the opening tag that the chat template has written already, if any."""
-    opening = "" if tag else marks.start + ("\n" if marks is thinking.THINK else "")
+    starts_line = marks is thinking.THINK or marks.start[-1].isalpha()  # Gemma's tag ends with a word
+    opening = "" if tag else marks.start + ("\n" if starts_line else "")
     return opening + thought + marks.closing + answer
 
 

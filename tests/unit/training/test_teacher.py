@@ -8,10 +8,10 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.examples import split_thinking
+from halo_forge.training.examples import split_thinking, with_thinking
 from halo_forge.training.select import SelectionRules, select, select_randomly
 from halo_forge.training.spec import RaftSettings
-from halo_forge.types import Sample
+from halo_forge.types import Sample, thinking
 from support.rafting import candidate
 
 
@@ -53,3 +53,8 @@ def test_a_sample_that_is_too_long_for_the_student_takes_no_place_of_another() -
 def test_a_closing_tag_inside_a_program_is_not_the_end_of_thinking() -> None:
     text = "```python\ndef answer(text):\n    return text.split('</think>')[-1]\n```"
     assert split_thinking(Sample("p", 0, text)) == ("", text)
+
+
+def test_a_thought_is_not_joined_to_a_tag_that_ends_with_a_word() -> None:
+    gemma = thinking.Marks("<|channel>thought", "<channel|>")
+    assert with_thinking(gemma, "", "Let me see.", "a") == "<|channel>thought\nLet me see.<channel|>a"
