@@ -226,6 +226,11 @@ def test_an_answer_ends_with_the_token_that_only_the_template_names(small_direct
     assert to_example(tokenizer, ASK, Sample("p", 0, "Hello."), 1).answer[-1] == END
 
 
+def test_the_divergence_is_measured_on_answers_only() -> None:
+    conversation = Example((1,), (2, 3, 4, 5), masked=((2, 3),))
+    assert train.checks.checked_examples([conversation]) == [Example((1,), (2, 3))]
+
+
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
     several = [*EXAMPLES, Example((), (1, END)), Example((5,), (6, END, 7, 8, END), masked=((2, 3),))]
     write_examples(tmp_path / "x.jsonl", several)

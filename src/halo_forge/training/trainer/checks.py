@@ -23,8 +23,9 @@ _LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # random inputs for a layer, and the rela
 
 
 def checked_examples(examples: Sequence[Example]) -> list[Example]:
-    by_prompt = {example.prompt: example for example in examples if example.prompt}
-    return [Example(prompt, by_prompt[prompt].answer[:_POSITIONS]) for prompt in sorted(by_prompt)[:_EXAMPLES]]
+    """Some examples with the start of their first answer, without the messages that follow it."""
+    answers = {one.prompt: one.answer[: one.masked[0][0]] if one.masked else one.answer for one in examples}
+    return [Example(prompt, answers[prompt][:_POSITIONS]) for prompt in sorted(answers)[:_EXAMPLES]]
 
 
 def weight_change_norms(model: Any) -> tuple[float, float]:
