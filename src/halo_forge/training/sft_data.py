@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, model_validator
+from pydantic import AfterValidator, BaseModel, BeforeValidator
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
@@ -114,13 +114,6 @@ class MessageRecord(BaseModel):
     reasoning: Characters | None = None
     thinking: Characters | None = None
     function_call: Annotated[None, BeforeValidator(_refuse_function_call)] = None
-
-    @model_validator(mode="before")
-    @classmethod
-    def _calls_need_no_text(cls, data: object) -> object:
-        if isinstance(data, dict) and data.get("tool_calls") and data.get("content") is None:
-            return data | {"content": ""}
-        return data
 
     def for_template(self) -> JSONObject:
         """The message without empty keys, because some templates only test whether a key is present."""

@@ -222,6 +222,8 @@ def _message(turn: JSONObject) -> JSONObject:
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
         message["role"] = _ROLES.get(role, role)
+    if content is None and message.get("tool_calls"):  # a call needs no text
+        message["content"] = ""
     if isinstance(content, list):
         if not all(isinstance(part, dict) and isinstance(part.get("text"), str) for part in content):
             raise UnreadableRow("a message has a part that is no text, such as an image; leave the row out")
