@@ -22,6 +22,7 @@ from halo_forge.training.enums import DEFAULT_LAYERS, Layers
 from halo_forge.types import JSONObject
 
 DEFAULT_STEPS = 30
+SEED_LIMIT = 2**32  # the training libraries accept only seeds below this
 MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
 MAX_NORM_FACTOR = 50.0  # a gradient norm above this multiple of the median so far counts as exploding
 MAX_MERGE_GAP = 0.05  # allowed change of a log-probability by merging, in nats; float32 gives a thousandth of this

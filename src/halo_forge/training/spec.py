@@ -16,9 +16,9 @@ from halo_forge.errors import UserError, option_of, quote
 from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
 from halo_forge.runs.spec import RunSettings, StyleName
 from halo_forge.training.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers, References
-from halo_forge.training.job import DEFAULT_STEPS, TrainSettings
+from halo_forge.training.job import DEFAULT_STEPS, SEED_LIMIT, TrainSettings
 from halo_forge.training.teacher import Teacher, parse_teacher_options
-from halo_forge.types import Feedback, PromptStyle
+from halo_forge.types import PromptStyle
 
 NOT_FOR_RAFT = (
     "price_cached",
@@ -61,7 +61,7 @@ _NOT_PASSED_TO_PHASES = (
     "stop_after_code",
 )
 WEIGHT_TYPES = ("f32", "f16", "bf16", "q8_0")
-_SEED_LIMIT = 2**32  # the training libraries accept only seeds below this
+_ONLY_ERRORS = "training takes only errors, because a model learns to copy the hidden tests that it sees; leave it out"
 
 
 def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
@@ -82,22 +82,12 @@ def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
 
 def _parse_layers(value: object) -> tuple[Layers, ...]:
     """Parse ``--layers``, a list or a text such as ``mlp,attention``. The result has the order of `Layers`."""
-    text = ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
-    names = {name.strip() for name in text.split(",")}
+    names = {name.strip() for name in comma_separated(value)}
     if "vision" in names:
         raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
     if unknown := names - set(Layers):
         raise UserError(f"--layers: {quote(min(unknown))} is unknown; give some of {', '.join(Layers)}, with commas")
     return tuple(kind for kind in Layers if kind in names)
-
-
-def _parse_feedback(kind: object) -> object:
-    if kind != Feedback.ERRORS:
-        raise UserError(
-            f"--feedback {kind}: training takes only errors, because a model that sees the hidden tests learns to copy "
-            "them; leave it out"
-        )
-    return kind
 
 
 _Count = Annotated[int, _must(lambda count: count >= 1, "give 1 or more")]
@@ -166,7 +156,7 @@ class SftSettings(LoraSettings, frozen=True):
     prompt_columns: Annotated[Sequence[str], parsed_by(_parse_columns)] = ()
     answer_columns: Annotated[Sequence[str], parsed_by(_parse_columns)] = ()
     prompt_style: StyleName = PromptStyle.AUTO
-    seed: Annotated[int, _must(lambda seed: 0 <= seed < _SEED_LIMIT, f"give 0 or more, below {_SEED_LIMIT}")] = 0
+    seed: Annotated[int, _must(lambda seed: 0 <= seed < SEED_LIMIT, f"give 0 or more, below {SEED_LIMIT}")] = 0
     hardware_metrics: bool = True
     fresh: bool = False
 
@@ -197,7 +187,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     top_p: float = 0.95  # stored plans include top_p and max_tokens even if the user did not set them
     max_tokens: int = 512
     seed: int = 0
-    feedback: Annotated[Literal["errors"] | None, parsed_by(_parse_feedback)] = None
+    feedback: Annotated[Literal["errors", "full"] | None, _must(lambda kind: kind == "errors", _ONLY_ERRORS)] = None
     dev_share: _Share = 0.1
     keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep, "keep")] = Keep.ACCEPTED
     references: _References = References.NONE
@@ -242,8 +232,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     def as_agent(self) -> Self:
         given_fields = {name: getattr(self, name) for name in self.model_fields_set}
-        given_fields["agent"] = True
-        return type(self)(**given_fields)
+        return type(self)(**given_fields | {"agent": True})
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""

@@ -52,6 +52,7 @@ from halo_forge.training.examples import read_examples
 from halo_forge.training.job import (
     ADAPTER,
     FINAL_MODEL,
+    SEED_LIMIT,
     TRAINING_STAGE,
     Job,
     Speeds,
@@ -68,7 +69,6 @@ from halo_forge.training.trainer.speed import measure_speeds
 
 _TRIAL_LEARNING_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
-_SEED_LIMIT = 2**32  # number of seeds that numpy accepts
 
 ReportProgress = Callable[..., None]
 """Sends a message, given as keyword arguments, to the parent process."""
@@ -97,7 +97,7 @@ class LoraTrainer:
             raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
         if self.device == "cuda":
             torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", "0")))  # each process has its own GPU
-        self.settings = replace(job.settings, seed=job.settings.seed % _SEED_LIMIT)
+        self.settings = replace(job.settings, seed=job.settings.seed % SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
         base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
         self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
