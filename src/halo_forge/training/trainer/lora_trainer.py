@@ -69,6 +69,9 @@ from halo_forge.training.trainer.speed import measure_speeds
 
 _TRIAL_LEARNING_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
+_OPTIONS = {field.name for field in fields(trl.SFTConfig)}
+# transformers 5.23 renamed this option, and 6 drops the old name.
+_CHECKPOINTING = "activation_checkpointing" if "activation_checkpointing" in _OPTIONS else "gradient_checkpointing"
 
 ReportProgress = Callable[..., None]
 """Sends a message, given as keyword arguments, to the parent process."""
@@ -182,7 +185,7 @@ class LoraTrainer:
             seed=settings.seed,
             data_seed=settings.seed,
             dataloader_pin_memory=self.device != "cpu",
-            **{_checkpointing_option(): self._uses_checkpointing},
+            **{_CHECKPOINTING: self._uses_checkpointing},
             **_balancing_option(routers_learn=Layers.ROUTERS in self._layers),
         )
         trainer = _SFTTrainer(
@@ -286,14 +289,7 @@ class LoraTrainer:
 def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
     """Turn off TRL's MoE load-balancing loss if the routers are frozen, where it would only distort training."""
     name = "router_aux_loss_coef"
-    is_known = any(field.name == name for field in fields(trl.SFTConfig))
-    return {name: 0.0} if is_known and not routers_learn else {}
-
-
-def _checkpointing_option() -> str:
-    """The name of the option that recomputes activations. transformers 5.23 renamed it, and 6 drops the old name."""
-    names = {field.name for field in fields(transformers.TrainingArguments)}
-    return "activation_checkpointing" if "activation_checkpointing" in names else "gradient_checkpointing"
+    return {name: 0.0} if name in _OPTIONS and not routers_learn else {}
 
 
 class _LengthSampler:
@@ -365,9 +361,7 @@ class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # tran
     def on_log(self, _args: Any, state: Any, _control: Any, logs: dict[str, Any], **_more: Any) -> None:
         if "grad_norm" not in logs:
             return
-        entropy, accuracy = (
-            None if logs.get(name) is None else float(logs[name]) for name in ("entropy", "mean_token_accuracy")
-        )
+        entropy, accuracy = logs.get("entropy"), logs.get("mean_token_accuracy")
         loss, norm, rate = (float(logs[name]) for name in ("loss", "grad_norm", "learning_rate"))
         step = TrainingStep(int(state.global_step), loss, norm, rate, entropy, accuracy)
         self.steps.append(step)
