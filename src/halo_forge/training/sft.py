@@ -31,7 +31,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import encode_document
-from halo_forge.store.ownership import Output, declare, set_aside_from
+from halo_forge.store.ownership import declare, set_aside_from
 from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, remark_lines
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
@@ -77,7 +77,8 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     paths = SftPaths(Path(spec.output))
     _refuse_other_uses(paths.root)
     base = trainable(source, listener, cancel)
-    declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=_outputs(spec))
+    outputs = training_outputs(paths, exports=spec.export is not None)
+    declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=outputs)
     requested = _identity(spec, base)
     exporter = Exporter.of(spec, source, cancel)
     if exporter is not None:
@@ -148,7 +149,7 @@ def _train(
     done_marker.lock_directory(paths.root)
     remove_killed_trials(paths.root)
     if spec.fresh or paths.record.exists():  # a finished model is only trained again if its files have changed
-        set_aside_from(paths.root, _outputs(spec))
+        set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
     sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
@@ -204,10 +205,6 @@ def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
     if style is PromptStyle.AUTO:
         style = trained_style(resolve(base, fetch)) or style
     return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
-
-
-def _outputs(spec: SftSpec) -> list[Output]:
-    return training_outputs(SftPaths(Path(spec.output)), exports=spec.export is not None)
 
 
 def _refuse_other_uses(root: Path) -> None:
