@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+import timeit
 from typing import Any
 
 import torch
@@ -31,14 +31,12 @@ def measure_speeds(model: Any) -> Speeds | None:
 
 def _seconds(model: Any, sequences: int, length: int) -> float:
     """The better of two passes, because the first one also loads the weights and allocates memory."""
-    return min(_one_pass(model, sequences, length) for _ in range(2))
-
-
-def _one_pass(model: Any, sequences: int, length: int) -> float:
     ids = torch.arange(length, device=model.device).repeat(sequences, 1)
-    started = time.monotonic()
-    value = model(input_ids=ids, use_cache=False).logits.mean()
-    if value.requires_grad:
-        value.backward()
-    value.item()  # waits for a GPU
-    return time.monotonic() - started
+
+    def one_pass() -> None:
+        value = model(input_ids=ids, use_cache=False).logits.mean()
+        if value.requires_grad:
+            value.backward()
+        value.item()  # waits for a GPU
+
+    return min(timeit.repeat(one_pass, repeat=2, number=1))
