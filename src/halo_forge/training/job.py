@@ -203,11 +203,7 @@ class TrainFigures:
 
 
 class Diverged(TrainingError):
-    """The loss or the gradient shows that the steps are too large. `what` is the observation."""
-
-    def __init__(self, what: str) -> None:
-        super().__init__(f"{what}; lower --learning-rate")
-        self.what = what
+    """The loss or the gradient shows that the steps are too large. The message is only the observation."""
 
 
 def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float, float]:

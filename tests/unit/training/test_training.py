@@ -147,7 +147,7 @@ def test_an_ordinary_norm_after_tiny_ones_is_no_explosion() -> None:
 
 def test_a_model_that_learns_nothing_any_more() -> None:
     check_step([3.4, 769.3, 0.0], 0.0)  # there is nothing left to learn
-    with pytest.raises(TrainingError, match=r"of step 3 is 0 at a loss of 10.8: .*; lower --learning-rate"):
+    with pytest.raises(TrainingError, match=r"of step 3 is 0 at a loss of 10.8: the model learns nothing"):
         check_step([3.4, 769.3, 0.0], 10.8)
 
 
@@ -216,7 +216,7 @@ def test_the_loss_at_either_end_does_not_go_by_lengths(losses: list[float], ends
 
 @pytest.mark.parametrize(("losses", "pass_steps"), [([1.0] * 4 + [1.6] * 4, 4), ([1.0] * 10 + [1.6] * 10, 20)])
 def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
-    with pytest.raises(TrainingError, match=r"the loss rose from 1 to 1.6; lower --learning-rate"):
+    with pytest.raises(TrainingError, match=r"the loss rose from 1 to 1.6$"):
         check_losses(steps_of(losses), pass_steps)
     check_losses(steps_of([min(loss, 1.5) for loss in losses]), pass_steps)
 

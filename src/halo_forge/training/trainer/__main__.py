@@ -64,8 +64,8 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
         check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
     except Diverged as error:
         if job.trial:  # its only step came before any change of the weights
-            raise TrainingError(f"{error.what}, although no weight has changed yet") from error
-        raise TrainingError(f"{error}, which was {trainer.learning_rate:.2g}") from error
+            raise TrainingError(f"{error}, although no weight has changed yet") from error
+        raise TrainingError(f"{error}; lower --learning-rate, which was {trainer.learning_rate:.2g}") from error
     figures = trainer.compare_and_save()
     check_figures(figures)
     if job.trial:
