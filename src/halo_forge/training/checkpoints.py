@@ -70,12 +70,8 @@ class Checkpoints:
     def commit(self, checkpoint: Checkpoint) -> None:
         """Mark a checkpoint that TRL has written as complete, and only then delete the others."""
         directory = checkpoint.directory
-        record = {
-            "job": self._identity,
-            "steps": [asdict(step) for step in checkpoint.steps],
-            "tokens": checkpoint.tokens,
-            "seconds": checkpoint.seconds,
-        }
+        record = {"job": self._identity, **asdict(checkpoint)}
+        del record["directory"]
         files.atomic_write(directory / _RECORD_FILE, [encode_document(record)])
         done_marker.mark_complete(directory, [name for name in os.listdir(directory) if name != done_marker.NAME])
         self.remove_all_but(checkpoint)
