@@ -111,16 +111,14 @@ class Row:
             return values[0]
         return "\n\n".join(map(_as_text, values)) or None
 
-    def _has_text(self, names: list[str]) -> bool:
-        return any(isinstance(self._cells[name], str) for name in names)
-
     def _take(self, name: str) -> Any:
         self.unread.pop(name, None)
         return self._cells.get(name)
 
     def _answer(self) -> Any:
         names = self._present((*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)))
-        if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not self._has_text(names):
+        has_text = any(isinstance(self._cells[name], str) for name in names)
+        if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if "completion" in self._cells or not names:
             return self._take("completion")
