@@ -666,4 +666,5 @@ def test_a_process_says_why_it_does_not(
     with pytest.raises(TrainingError) as caught:
         by_process(settings, examples)
     assert str(caught.value).startswith(said)
+    assert not examples or str(caught.value).endswith("; lower --learning-rate, which was 1e+12")
     assert "\n" not in str(caught.value)
