@@ -314,15 +314,13 @@ class Job:
         return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
 
     def write(self, path: Path) -> None:
-        path_fields = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
-        files.atomic_write(path, [encode_document(asdict(self) | path_fields | {"settings": self.settings.as_json()})])
+        files.atomic_write(path, [json.dumps(asdict(self), default=str).encode()])
 
     @classmethod
     def read(cls, path: Path) -> Job:
         data = json.loads(path.read_bytes())
-        base, examples, directory = (Path(data[name]) for name in ("base", "examples", "place"))
-        settings = TrainSettings.from_json(data["settings"])
-        return cls(base, examples, directory, settings, data["processes"], data["trial"])
+        paths = {name: Path(data[name]) for name in ("base", "examples", "place")}
+        return cls(**data | paths | {"settings": TrainSettings.from_json(data["settings"])})
 
     def write_figures(self, figures: TrainFigures) -> None:
         files.atomic_write(self.place / FIGURES, [encode_document(asdict(figures))])
