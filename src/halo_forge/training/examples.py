@@ -59,10 +59,6 @@ class Example:
             labels[start:end] = [IGNORED] * (end - start)
         return [IGNORED] * len(self.prompt) + labels
 
-    @property
-    def learned_tokens(self) -> int:
-        return len(self.answer) - sum(end - start for start, end in self.masked)
-
 
 def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
     """A sample as a training example. Its recorded tokens are used if they end with one of the model's end tokens."""

@@ -153,7 +153,7 @@ def _train(
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
     sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
-    tokens = sum(example.learned_tokens for example in examples)
+    tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
     listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))
     for line in remark_lines(data.remarks):
         listener(Note(line))
