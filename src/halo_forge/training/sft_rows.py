@@ -69,8 +69,6 @@ class Row:
 
     def converted(self, *, as_chat: bool) -> JSONObject:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""
-        question: Any
-        answer: Any
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):

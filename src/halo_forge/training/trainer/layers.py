@@ -21,7 +21,6 @@ from halo_forge.models.transformers.load import takes_images
 from halo_forge.training.enums import Layers
 from halo_forge.training.job import TrainSettings
 
-_VISION = "vision"
 _ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
 _ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts")
@@ -85,7 +84,7 @@ def with_new_adapter(base: Any, settings: TrainSettings) -> AdaptedModel:
     counts = Counter(target.kind for target in selected)
     frozen = [kind.value for kind in available if kind not in counts]
     if takes_images(base.config):
-        frozen.append(_VISION)
+        frozen.append("vision")
     return AdaptedModel(model, {kind.value: counts[kind] for kind in available if kind in counts}, frozen)
 
 
