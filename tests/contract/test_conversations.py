@@ -256,6 +256,7 @@ def test_a_call_that_the_template_cannot_show_is_refused(
     [
         ("gptoss", "<|channel|>final<|message|>  a<|return|>"),
         ("qwen3", "<think>\n\n</think>\n\n  a<|im_end|>\n"),
+        ("qwen3_instruct_2507_v2", "  a<|im_end|>"),  # it does not think, although its template has the tags
         ("llama3_1", "  a<|eot_id|>"),  # its template would strip the indentation
     ],
 )

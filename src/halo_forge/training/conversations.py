@@ -133,8 +133,7 @@ class _Encoder:
         if has_thoughts and not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
-            has_thoughts = False
-        is_one_text = len(answers) == 1 and not has_thoughts and not self._conversation.tools
+        is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not self._conversation.tools
         if not self._tokenizer.has_template or (is_one_text and self._is_written_plainly(answers[0])):
             return [self._plain_example(position) for position in answers]
         sequences = list(self._sequences())
@@ -145,6 +144,8 @@ class _Encoder:
         """Whether the template adds nothing to an answer, such as gpt-oss's channel. It may still strip indentation."""
         prompt = self._render(self._messages[:position])
         answer, _ = self._answer_text(position, prompt)
+        if self._tokenizer.thinking_marks is None:  # some of these models have inherited a thinking model's template
+            answer = _without_empty_thinking(answer)
         return answer in self._without_template(prompt, self._messages[position])
 
     def _plain_example(self, position: int) -> Example:
