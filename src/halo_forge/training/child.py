@@ -29,12 +29,10 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
     child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True)
     assert child.process.stdout is not None
     with child.process.stdout as lines, child, closing(HangWatch(child, log)) as watch:
-        stopper = threading.Thread(target=_kill_when_cancelled, args=(child, cancel), daemon=True)
-        stopper.start()
+        threading.Thread(target=_kill_when_cancelled, args=(child, cancel), daemon=True).start()
         for line in lines:
             on_line(line)
         status = child.process.wait()
-        stopper.join()
     if cancel.is_set():
         raise Cancelled("stopped")
     if watch.reason is not None:

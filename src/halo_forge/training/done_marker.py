@@ -15,14 +15,13 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
-from halo_forge.types import JSONObject
 
 NAME = "DONE.json"
 
 
 def mark_complete(directory: Path, parts: Iterable[str]) -> None:
     """Mark `parts` (files or directories in `directory`) as complete, after syncing them to the disk."""
-    file_records: JSONObject = {}
+    file_records = {}
     for part in (directory / name for name in parts):
         paths = sorted(found for found in part.rglob("*") if found.is_file()) if part.is_dir() else [part]
         for path in paths:
