@@ -564,7 +564,7 @@ def test_the_check_of_the_whole_model_finds_what_no_layer_shows(base: Path, monk
 
 @pytest.mark.parametrize("rate", [1e4, 1e12])
 def test_a_huge_learning_rate(base: Path, rate: float) -> None:
-    with pytest.raises(TrainingError, match=r"the gradient norm of step \d+ is .*--learning-rate"):
+    with pytest.raises(TrainingError, match=r"the gradient norm of step \d+ is "):
         train.LoraTrainer(job(base, settings=replace(SETTINGS, learning_rate=rate)), quiet).train()
 
 

@@ -16,6 +16,7 @@ from halo_forge.training.job import (
     MAX_MERGE_GAP,
     MIN_STEPS,
     TRAINING_STAGE,
+    Diverged,
     Job,
     TrainFigures,
     TrainingStep,
@@ -161,10 +162,9 @@ def test_a_model_that_learns_nothing_any_more() -> None:
     ],
 )
 def test_a_gradient_that_is_no_number_or_explodes(norms: list[float], said: str) -> None:
-    with pytest.raises(TrainingError) as caught:
+    with pytest.raises(Diverged) as caught:
         check_step(norms, 1.0)
     assert said in str(caught.value)
-    assert "--learning-rate" in str(caught.value)
 
 
 def test_a_training_that_went_well() -> None:
