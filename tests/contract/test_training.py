@@ -226,6 +226,11 @@ def test_an_answer_ends_with_the_token_that_only_the_template_names(small_direct
     assert to_example(tokenizer, ASK, Sample("p", 0, "Hello."), 1).answer[-1] == END
 
 
+def test_the_divergence_is_measured_on_answers_only() -> None:
+    conversation = Example((1,), (2, 3, 4, 5), masked=((2, 3),))
+    assert train.checks.checked_examples([conversation]) == [Example((1,), (2, 3))]
+
+
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
     several = [*EXAMPLES, Example((), (1, END)), Example((5,), (6, END, 7, 8, END), masked=((2, 3),))]
     write_examples(tmp_path / "x.jsonl", several)
@@ -559,7 +564,7 @@ def test_the_check_of_the_whole_model_finds_what_no_layer_shows(base: Path, monk
 
 @pytest.mark.parametrize("rate", [1e4, 1e12])
 def test_a_huge_learning_rate(base: Path, rate: float) -> None:
-    with pytest.raises(TrainingError, match=r"the gradient norm of step \d+ is .*--learning-rate"):
+    with pytest.raises(TrainingError, match=r"the gradient norm of step \d+ is "):
         train.LoraTrainer(job(base, settings=replace(SETTINGS, learning_rate=rate)), quiet).train()
 
 
@@ -661,4 +666,5 @@ def test_a_process_says_why_it_does_not(
     with pytest.raises(TrainingError) as caught:
         by_process(settings, examples)
     assert str(caught.value).startswith(said)
+    assert not examples or str(caught.value).endswith("; lower --learning-rate, which was 1e+12")
     assert "\n" not in str(caught.value)

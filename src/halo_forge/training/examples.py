@@ -59,10 +59,6 @@ class Example:
             labels[start:end] = [IGNORED] * (end - start)
         return [IGNORED] * len(self.prompt) + labels
 
-    @property
-    def learned_tokens(self) -> int:
-        return len(self.answer) - sum(end - start for start, end in self.masked)
-
 
 def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
     """A sample as a training example. Its recorded tokens are used if they end with one of the model's end tokens."""
@@ -103,7 +99,8 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
 
 def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
     """An answer with its thinking. `tag` is the opening tag that the chat template has written already, if any."""
-    opening = "" if tag else marks.start + ("\n" if marks is thinking.THINK else "")
+    starts_line = marks is thinking.THINK or marks.start[-1].isalpha()  # Gemma's tag ends with a word
+    opening = "" if tag else marks.start + ("\n" if starts_line else "")
     return opening + thought + marks.closing + answer
 
 

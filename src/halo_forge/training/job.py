@@ -22,6 +22,7 @@ from halo_forge.training.enums import DEFAULT_LAYERS, Layers
 from halo_forge.types import JSONObject
 
 DEFAULT_STEPS = 30
+SEED_LIMIT = 2**32  # the training libraries accept only seeds below this
 MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
 MAX_NORM_FACTOR = 50.0  # a gradient norm above this multiple of the median so far counts as exploding
 MAX_MERGE_GAP = 0.05  # allowed change of a log-probability by merging, in nats; float32 gives a thousandth of this
@@ -202,11 +203,7 @@ class TrainFigures:
 
 
 class Diverged(TrainingError):
-    """The loss or the gradient shows that the steps are too large. `what` is the observation."""
-
-    def __init__(self, what: str) -> None:
-        super().__init__(f"{what}; lower --learning-rate")
-        self.what = what
+    """The loss or the gradient shows that the steps are too large. The message is only the observation."""
 
 
 def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float, float]:
@@ -227,7 +224,7 @@ def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
     first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
     # In a short training, batch noise can exceed `MAX_LOSS_FACTOR`, unless both means cover the same examples.
     is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
-    if is_comparable and last > MAX_LOSS_FACTOR * first:
+    if is_comparable and last > max(MAX_LOSS_FACTOR * first, _CONVERGED_LOSS):
         raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
 
 
@@ -317,15 +314,13 @@ class Job:
         return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
 
     def write(self, path: Path) -> None:
-        path_fields = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
-        files.atomic_write(path, [encode_document(asdict(self) | path_fields | {"settings": self.settings.as_json()})])
+        files.atomic_write(path, [json.dumps(asdict(self), default=str).encode()])
 
     @classmethod
     def read(cls, path: Path) -> Job:
         data = json.loads(path.read_bytes())
-        base, examples, directory = (Path(data[name]) for name in ("base", "examples", "place"))
-        settings = TrainSettings.from_json(data["settings"])
-        return cls(base, examples, directory, settings, data["processes"], data["trial"])
+        paths = {name: Path(data[name]) for name in ("base", "examples", "place")}
+        return cls(**data | paths | {"settings": TrainSettings.from_json(data["settings"])})
 
     def write_figures(self, figures: TrainFigures) -> None:
         files.atomic_write(self.place / FIGURES, [encode_document(asdict(figures))])

@@ -31,13 +31,13 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import encode_document
-from halo_forge.store.ownership import Output, declare, set_aside_from
+from halo_forge.store.ownership import declare, set_aside_from
 from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, remark_lines
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.held_out import without_own_tests
-from halo_forge.training.job import ADAPTER, FINAL_MODEL, read_figures
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
 from halo_forge.training.outputs import model_folders, training_outputs
 from halo_forge.training.phases import Trainer, check_installed, measure_training
 from halo_forge.training.plan import PLAN, CyclePaths
@@ -77,7 +77,8 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     paths = SftPaths(Path(spec.output))
     _refuse_other_uses(paths.root)
     base = trainable(source, listener, cancel)
-    declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=_outputs(spec))
+    outputs = training_outputs(paths, exports=spec.export is not None)
+    declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=outputs)
     requested = _identity(spec, base)
     exporter = Exporter.of(spec, source, cancel)
     if exporter is not None:
@@ -148,11 +149,11 @@ def _train(
     done_marker.lock_directory(paths.root)
     remove_killed_trials(paths.root)
     if spec.fresh or paths.record.exists():  # a finished model is only trained again if its files have changed
-        set_aside_from(paths.root, _outputs(spec))
+        set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
     sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
-    tokens = sum(example.learned_tokens for example in examples)
+    tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
     listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))
     for line in remark_lines(data.remarks):
         listener(Note(line))
@@ -206,10 +207,6 @@ def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
     return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
 
 
-def _outputs(spec: SftSpec) -> list[Output]:
-    return training_outputs(SftPaths(Path(spec.output)), exports=spec.export is not None)
-
-
 def _refuse_other_uses(root: Path) -> None:
     """As a ``--model``, the folder has to mean the new model, and no other."""
     for name in _OTHER_USES:
@@ -221,8 +218,12 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     """Refuse a finished model that was trained with settings other than `requested`."""
     advice = "choose another --output, or keep it aside with --fresh"
     try:
-        stored: JSONObject = dict(json.loads(paths.record.read_bytes())["asked"])
-        changes = differences(_comparable_identity(stored), _comparable_identity(requested))
+        record = json.loads(paths.record.read_bytes())
+        changes = differences(_comparable_identity(record["asked"]), _comparable_identity(requested))
+        if not changes and record.get("halo_forge") == __version__:  # earlier releases counted the steps differently
+            trained = record["training"]
+            steps = TrainSettings.from_json(requested["settings"]).total_steps(trained["examples"])
+            changes = differences({"steps": trained["steps"]}, {"steps": steps})
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
         raise StoreError(f"{paths.record} is damaged; {advice}") from None
     if changes:
@@ -232,5 +233,6 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
 
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
-    """The identity without `TrainSettings.steps`: the user can't set it, and earlier releases had other values."""
-    return identity | {"settings": identity["settings"] | {"steps": None}}
+    """The identity without what may differ for the same model, such as the path of a file with the same content."""
+    data = {"data": None} if identity.get("data_sha256") else {}
+    return identity | data | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

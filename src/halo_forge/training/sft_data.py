@@ -17,10 +17,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, model_validator
+from pydantic import AfterValidator, BaseModel, BeforeValidator
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
+from halo_forge._util.tables import without_null
 from halo_forge.errors import Cancelled, ProblemFileError, SampleFileError, UserError, first_line, pluralise, quote
 from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.directories import is_hub_id
@@ -40,11 +41,11 @@ from halo_forge.training.conversations import (
 )
 from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
-from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, parse_if_json
+from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, continued, parse_if_json
 from halo_forge.types import JSONObject, PromptStyle
 
 _ROLES = ("system", "user", "assistant", "tool")
-_ANSWER_KEYS = ("response", "output", "answer", "conversations")  # not read as a reference solution
+_ANSWER_KEYS = ("response", "output", "answer", "sql", "target", "conversations")  # not read as a reference solution
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 _TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
@@ -114,13 +115,6 @@ class MessageRecord(BaseModel):
     thinking: Characters | None = None
     function_call: Annotated[None, BeforeValidator(_refuse_function_call)] = None
 
-    @model_validator(mode="before")
-    @classmethod
-    def _calls_need_no_text(cls, data: object) -> object:
-        if isinstance(data, dict) and data.get("tool_calls") and data.get("content") is None:
-            return data | {"content": ""}
-        return data
-
     def for_template(self) -> JSONObject:
         """The message without empty keys, because some templates only test whether a key is present."""
         message: JSONObject = {"role": self.role, "content": self.content}
@@ -162,7 +156,7 @@ def read_data(
         ModelError: the model's chat template refuses a conversation.
         Cancelled: `cancel` was set.
     """
-    source = Source(name, SampleFileError, COLUMNS if columns is None else frozenset(columns.prompt))
+    source = Source(name, SampleFileError, COLUMNS if columns is None else columns.names)
     reader = _Reader(source, tokenizer, max_length, columns)
     # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
     if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):
@@ -188,8 +182,8 @@ def as_problem_set(name: str) -> ProblemSet | None:
         first = next(read_records(stream, source), None)
     if first is None or not first.data.keys().isdisjoint({"completion", "messages"}) or not has_tests(first.data):
         return None
-    without_answers = {key: value for key, value in first.data.items() if key not in _ANSWER_KEYS}
-    has_answer = not first.data.keys().isdisjoint(_ANSWER_KEYS)
+    without_answers = {key: value for key, value in first.data.items() if key.lower() not in _ANSWER_KEYS}
+    has_answer = len(without_answers) < len(first.data)
     try:
         problems = load_problems(name)
     except ProblemFileError:
@@ -205,13 +199,12 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
     import datasets
 
     try:
-        data = datasets.load_dataset(name, split="train")
+        for number, row in enumerate(datasets.load_dataset(name, split="train"), start=1):
+            yield Record(number, without_null(row), unit="row")
     except Exception as error:  # the library passes on any exception of its own dependencies
         raise source.invalid(
             f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file"
         ) from error
-    for number, row in enumerate(data, start=1):
-        yield Record(number, {key: value for key, value in row.items() if value is not None}, unit="row")
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,12 +219,14 @@ class _Reader:
     def read(self, records: Iterable[Record], cancel: threading.Event) -> Encoded:
         all_encoded = Encoded()
         unread: dict[str, str] = {}
+        absent = set(self.columns.names if self.columns else ())
         unusable: list[UserError] = []
         good_rows = bad_rows = 0
         for record in records:
             if cancel.is_set():
                 raise Cancelled("stopped")
             row = Row(record.data, self.columns)
+            absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
             if row.is_bad():
                 bad_rows += 1
                 continue
@@ -245,10 +240,13 @@ class _Reader:
                 good_rows += 1
                 unread |= row.unread
 
+        if absent:
+            raise self.source.invalid(f"no row has the column {quote(min(absent))}; correct its name")
         if len(unusable) > _MAX_UNUSABLE_SHARE * (good_rows + len(unusable)):
             raise unusable[0]
         if bad_rows and not good_rows:
             raise self.source.invalid("every row is marked as bad, such as by a 'label' that is false; give good rows")
+        all_encoded.notes.extend(f"note: {note}" for note in self.source.notes)
         if unusable:
             all_encoded.notes.append(f"note: {pluralise(len(unusable), 'row')} left out, such as {unusable[0]}")
         if bad_rows:
@@ -279,12 +277,14 @@ class _Reader:
 
     def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:
-            tokens = self.tokenizer.encode_text(prompt)
+            tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt, record):
             tokens = self.tokenizer.encode_answer(prompt)
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
-            return self._conversation(replace(record, data={"messages": chatml_messages(prompt + completion) or turns}))
+            if messages := chatml_messages(prompt + completion):
+                turns = continued(messages[: prompt.count("<|im_end|>")], messages)
+            return self._conversation(replace(record, data={"messages": turns}))
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[Fingerprint.of_text(prompt)])
 
     def _is_in_own_template(self, prompt: str, record: Record) -> bool:
@@ -297,13 +297,16 @@ class _Reader:
 
     def _text(self, text: str, record: Record) -> Encoded:
         """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
-        if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)) is not None:
+        if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation(replace(record, data={"messages": messages}))
+        first, *rest = self._raw_tokens(text)
+        answer = tuple(rest) if has_end_token(self.tokenizer, text) else with_end(self.tokenizer, rest)
+        return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
+
+    def _raw_tokens(self, text: str) -> list[int]:
         first, *rest = self.tokenizer.encode_text(text)
-        if rest[:1] == [first] and rest == self.tokenizer.encode_answer(text):
-            del rest[0]  # the tokenizer has added BOS to a text that has its own
-        has_end = has_end_token(self.tokenizer, text)
-        return Encoded([Example((first,), tuple(rest) if has_end else with_end(self.tokenizer, rest))])
+        has_own_bos = rest[:1] == [first] and rest == self.tokenizer.encode_answer(text)
+        return rest if has_own_bos else [first, *rest]
 
     def _conversation(self, record: Record) -> Encoded:
         data = checked(ConversationRecord, record, self.source)

@@ -29,6 +29,7 @@ _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
+_SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 
@@ -42,6 +43,10 @@ class Columns(NamedTuple):
 
     prompt: Sequence[str]
     answer: Sequence[str]
+
+    @property
+    def names(self) -> frozenset[str]:
+        return frozenset({*self.prompt, *self.answer})
 
 
 class Row:
@@ -58,12 +63,12 @@ class Row:
         self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
 
     def is_bad(self) -> bool:
-        return any(not _as_flag(self._take(name)) for name in _MARKS if _as_flag(self._cells.get(name)) is not None)
+        named = () if self._columns is None else self._columns.names
+        marks = [name for name in _MARKS if name not in named and _as_flag(self._cells.get(name)) is not None]
+        return not all(_as_flag(self._take(name)) for name in marks)
 
     def converted(self, *, as_chat: bool) -> JSONObject:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""
-        question: Any
-        answer: Any
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
@@ -75,12 +80,10 @@ class Row:
             if "text" in self.unread and (question is None or is_in_text):
                 return {"text": self._take("text")}
 
-        if isinstance(question, str) and any("role" in item for item in as_objects(parse_if_json(question))):  # in CSV
+        if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), as_objects(parse_if_json(answer)) or answer
-        if as_objects(question) or as_objects(answer):  # TRL's conversational pair
-            # Its prompt may have answers too, which are not to be learned.
-            earlier = [{**turn, "weight": 0} if isinstance(turn, dict) else turn for turn in _turns("user", question)]
-            return self._conversation(earlier + _turns("assistant", answer))
+        if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
+            return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
         if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
@@ -93,20 +96,18 @@ class Row:
             question += "\n"  # only a `prompt` is written so that its answer can follow at once
         return {"prompt": question, "completion": answer}
 
-    def _present(self, names: tuple[str, ...]) -> list[str]:
+    def _present(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if name in self.unread or (name == "messages" and name in self._cells)]
 
     def _is_in_text(self, value: object) -> bool:
-        return str(value) in str(self._cells.get("text"))
+        return str(value) in str(self._cells.get("text", ""))
 
-    def _joined(self, names: Sequence[str]) -> str | None:
-        """The values of these columns as paragraphs. A row may lack some of them."""
-        values = [value for name in names if (value := self._take(name)) not in (None, "", [])]
-        paragraphs = [value if isinstance(value, str) else json.dumps(value, ensure_ascii=False) for value in values]
-        return "\n\n".join(paragraphs) or None
-
-    def _has_text(self, names: list[str]) -> bool:
-        return any(isinstance(self._cells[name], str) for name in names)
+    def _joined(self, names: Sequence[str]) -> Any:
+        """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
+        values = [self._take(name) for name in self._present(names)]
+        if len(values) == 1 and _are_messages(values[0]):
+            return values[0]
+        return "\n\n".join(map(_as_text, values)) or None
 
     def _take(self, name: str) -> Any:
         self.unread.pop(name, None)
@@ -114,7 +115,8 @@ class Row:
 
     def _answer(self) -> Any:
         names = self._present((*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)))
-        if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not self._has_text(names):
+        has_text = any(isinstance(self._cells[name], str) for name in names)
+        if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if "completion" in self._cells or not names:
             return self._take("completion")
@@ -156,10 +158,17 @@ class Row:
         return {"messages": messages, "tools": self._take("tools")}
 
 
-def chatml_messages(text: str) -> list[JSONObject] | None:
-    """The messages of a text that is written in ChatML, as Qwen's template does; ``None`` for any other text."""
-    if not text.strip() or _CHATML_TURN.sub("", text).strip():
-        return None
+def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
+    """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
+    if completion[: len(prompt)] == prompt:
+        completion = completion[len(prompt) :]
+    return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
+
+
+def chatml_messages(text: str) -> list[JSONObject]:
+    """The messages of a text that is written in ChatML, as Qwen's template does; empty for any other text."""
+    if not _SPECIAL_TOKENS.fullmatch(_CHATML_TURN.sub("", text)):
+        return []
     return [_message({"role": role, "content": content}) for role, content in _CHATML_TURN.findall(text)]
 
 
@@ -177,6 +186,14 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
         case [dict(instance)]:
             return {name: value for name, value in data.items() if name != "instances"} | instance
     return data
+
+
+def _are_messages(value: object) -> bool:
+    return any(item.keys() >= {"role", "content"} for item in as_objects(value))
+
+
+def _as_text(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False, default=str) if isinstance(value, list | dict | bool) else str(value)
 
 
 def _is_missing(value: object) -> bool:
@@ -201,6 +218,8 @@ def _message(turn: JSONObject) -> JSONObject:
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
         message["role"] = _ROLES.get(role, role)
+    if content is None and message.get("tool_calls"):  # a call needs no text
+        message["content"] = ""
     if isinstance(content, list):
         if not all(isinstance(part, dict) and isinstance(part.get("text"), str) for part in content):
             raise UnreadableRow("a message has a part that is no text, such as an image; leave the row out")

@@ -8,17 +8,20 @@ import json
 import shutil
 import threading
 from collections.abc import Callable
+from datetime import date
 from pathlib import Path
 from typing import Any, cast
 
 import pytest
 
+from halo_forge._util.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.problems.fingerprints import Fingerprint, matches
 from halo_forge.training.examples import Example, context_length, load_tokenizer
-from halo_forge.training.sft_data import as_problem_set, read_data
-from halo_forge.training.sft_rows import Columns
+from halo_forge.training.sft_data import _hub_records, as_problem_set, read_data
+from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import PromptStyle
 
@@ -161,6 +164,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"input": "q", "output": "so: a", "solution": "a"}, [("[u:q]", "so: a|")]),
         ({"text": "q", "code": "a"}, [("[u:q]", "a|")]),
         ({"title": "t", "description": "q", "solution": "a"}, [("[u:t\n\nq]", "a|")]),
+        ({"title": "t", "description": "q", "answer": "No"}, [("[u:t\n\nq]", "No|")]),
         ({"question": "q", "gold_sql": "a"}, [("[u:q]", "a|")]),
         ({"Instruction": "q", "Response": ["a"]}, [("[u:q]", "a|")]),
         ({"instruction": "q", "instances": [{"input": "i", "output": "a"}]}, [("[u:q\n\ni]", "a|")]),
@@ -176,6 +180,12 @@ def chatml(*turns: dict[str, str]) -> str:
         ),
         ({"text": chatml(*TURNS[:3])}, [("[s:s][u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant\n", "completion": "a"}, [("[u:q]", "a|")]),
+        (
+            {"prompt": chatml(*TURNS[:4]) + "<|im_start|>assistant\n", "completion": "b"},
+            [("[s:s][u:q][a:a][u:r]", "b|")],
+        ),
+        ({"input": '[{"role": "admin"}]', "output": "a"}, [('[u:[{"role": "admin"}]]', "a|")]),
+        ({"text": f"<s>{chatml(*TURNS[:3])}<|im_end|>"}, [("[s:s][u:q]", "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
@@ -201,6 +211,30 @@ def test_the_user_can_name_the_columns(file: Callable[..., str]) -> None:
     assert "not read: 'output'" in data.notes[0]
     with pytest.raises(HaloForgeError, match="'a' is in the prompt and in the answer"):
         SftSpec(model="m", data="d", prompt_columns="a", answer_columns="A")
+
+
+def read_named(name: str, prompt: str, answer: str) -> list[tuple[str, str]]:
+    return shown(read_data(name, CHAT, LONG, threading.Event(), Columns(prompt.split(), answer.split())).examples)
+
+
+def test_a_named_column_is_no_mark(file: Callable[..., str]) -> None:
+    rows = file({"code": "q", "label": 0}, {"code": "r", "label": 1, "verified": False})
+    assert read_named(rows, "code", "label") == [("[u:q]", "0|")]
+
+
+def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[..., str]) -> None:
+    assert read_named(file("Ask Me,Say It", "q,a"), "ask_me", "say_it") == [("[u:q]", "a|")]
+
+
+def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> None:
+    assert read_named(file({"prompt": "q", "chosen": TURNS[1:3]}), "prompt", "chosen") == [("[u:q]", "a|")]
+    row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
+    assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
+
+
+def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
+        read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
 
 
 def test_answers_with_a_column_of_tests_are_no_broken_problem_set(file: Callable[..., str]) -> None:
@@ -252,6 +286,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"completion": "a"}, "'prompt' is missing; give 'prompt' and 'completion', or 'messages'"),
         ({"prompt": "q"}, "'completion' is missing"),
         ({"prompt": "q", "completion": None}, "'completion' is missing"),
+        ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "'completion' must be a string"),
         ({"text": " "}, "'text' is empty"),
@@ -386,6 +421,13 @@ class TestHub:
         with pytest.raises(SampleFileError, match=r"^org/data: row 2: 'prompt' is missing"):
             read("org/data")
 
+    @pytest.mark.engines("datasets")
+    def test_a_call_does_not_get_the_arguments_of_other_calls(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        datasets = pytest.importorskip("datasets")
+        rows = [{"messages": calling({"path": "a"})}, {"messages": calling({"line": 1})}]
+        monkeypatch.setattr(datasets, "load_dataset", lambda *_, **__: datasets.Dataset.from_list(rows))
+        assert [record.data for record in _hub_records("org/data", Source("org/data", SampleFileError))] == rows
+
 
 # A real tokenizer
 
@@ -469,6 +511,8 @@ def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str
 def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: Callable[..., str]) -> None:
     row = {"prompt": "Write f.", "response": "def f(): return 1", "tests": "assert f() == 1"}
     assert as_problem_set(file(row)) is None
+    for name in ("Output", "target"):
+        assert as_problem_set(file({"prompt": "Write f.", name: row["response"], "tests": row["tests"]})) is None
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
 
@@ -476,3 +520,20 @@ def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: C
     unlearned = {"messages": [TURNS[3], TURNS[4] | {"weight": 0}]}
     data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
     assert (len(data.examples), len(data.fingerprints)) == (1, 1)
+
+
+def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Letters, "encode_text", lambda self, text: self.encode_answer(f"^{text}"))
+    rows = file(PAIR, {**PAIR, "prompt": "^q"}, {"text": "^q"})
+    assert shown(read(rows, BASE)) == [("^q", "a|"), ("^q", "a|"), ("^", "q|")]
+
+
+def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) -> None:
+    prompt = "Write a function that adds up the even numbers of a list."
+    data = read_data(file({"text": f"{prompt}\n\ndef f(x): ..."}), BASE, LONG, threading.Event())
+    assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0}]
+
+
+def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
+    (tmp_path / "a.csv").write_text("prompt,completion\nü,a\n", encoding="cp1252")
+    assert "is read as Windows-1252" in read_data(str(tmp_path / "a.csv"), CHAT, LONG, threading.Event()).notes[0]
