@@ -17,8 +17,9 @@ _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before
 _MAX_REASON_CHARS = 200
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
 _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
-# Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):".
-_UNINFORMATIVE_LINE = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$")
+# Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):", Go's "# pkg".
+_UNINFORMATIVE_LINE = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$|# ")
+_EXCEPTION = re.compile(r"^\w*Error: .*", re.MULTILINE)  # warnings, or Node's place and source line, may precede it
 
 _REASON_AND_ADVICE = {
     Outcome.NO_CODE: (
@@ -97,9 +98,10 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
 
 
 def _first_reason(detail: str) -> str:
-    """The first line of a verdict's detail that says why the sample failed; empty if there is none."""
+    """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     reasons = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
-    return next(reasons, "").strip()[:_MAX_REASON_CHARS]
+    exception = _EXCEPTION.search(detail)
+    return (exception[0] if exception else next(reasons, "")).strip()[:_MAX_REASON_CHARS]
 
 
 def _advice(line: str, outcome: Outcome) -> str:

@@ -109,3 +109,17 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
     failure = found(COMPILE, "SyntaxError: '(' was never closed (solution.py, line 1)")
     assert failure is not None
     assert "--stop" in failure.advice
+
+
+@pytest.mark.parametrize(
+    ("start", "one", "other"),
+    [
+        ("# command-line-arguments\n./main.go:{line}:2: ", "declared and not used: x", "missing return"),
+        ("exit status 1\n/tmp/main.js:{line}\nf();\n^\n\n", "ReferenceError: f is not defined", "RangeError: too deep"),
+    ],
+)
+def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) -> None:
+    assert found(RUNTIME, start + one, start + other) is None
+    common = found(RUNTIME, start + one)
+    assert common is not None
+    assert common.reason.endswith(one)
