@@ -91,7 +91,8 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the answer was cut at the token limit, and is no whole program", "give more with --max-tokens"
     if outcome in _REASON_AND_ADVICE:
         yield _REASON_AND_ADVICE[outcome]
-    if outcome is Outcome.WRONG_ANSWER:
+    lacks_function = "\nNameError: " in verdict.detail  # the tests call a name that the answer does not define
+    if outcome is Outcome.WRONG_ANSWER and not lacks_function:
         yield from _near_miss_reasons(problem, verdict)
     elif line := _first_reason(verdict.detail):
         yield line, _advice(line, outcome)

@@ -66,6 +66,7 @@ RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.
             "cannot find -lgmp",
         ),
         (Outcome.TIME_LIMIT, ["used more than 5 s of CPU time"], "ran out of time"),
+        (WRONG, ["assert {entry}({line})\nNameError: name '{entry}' is not defined"], "NameError: name 'task_"),
         (Outcome.NO_CODE, ["no code in the answer"], "no code"),
     ],
 )
