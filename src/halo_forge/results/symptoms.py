@@ -26,9 +26,10 @@ _MISSING_MODULE = re.compile(
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports
     re.MULTILINE,
 )
-# How the linkers of C and C++, and the compilers of Rust, Go and C#, report a missing main function.
+# How the linkers of C and C++, the compilers of Rust, Go and C#, and Java's launcher report a missing main function.
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
+    r"|Error: Main method not found"
 )
 _WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _ENDLESS_FAULTS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT, AnswerFault.EMPTY)
@@ -151,12 +152,10 @@ class Symptoms:
             return None  # a higher token limit would not help
         if is_code_cut(problem, sample, verdict):
             return self.cut_off
-        return self._compile_cause(problem, verdict) if verdict.outcome is Outcome.COMPILE_ERROR else None
-
-    def _compile_cause(self, problem: Problem, verdict: Verdict) -> Affected | None:
         if problem.test_style in _WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
             return self.no_main
-        return self.csharp_errors if problem.language is Language.CSHARP else None
+        is_csharp_error = problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR
+        return self.csharp_errors if is_csharp_error else None
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

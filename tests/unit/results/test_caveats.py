@@ -252,3 +252,8 @@ def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
     assert (
         kinds(summarize(ProblemSet("p", "here", (problem,)), [no_code], (1,), RUN | {"tools": {"mcs": "1"}}, 1)) == []
     )
+
+
+def test_java_misses_its_main_only_when_it_starts() -> None:
+    detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
+    assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
