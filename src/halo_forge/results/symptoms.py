@@ -20,7 +20,9 @@ from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")
 # Both capture the module, as in "ModuleNotFoundError: No module named 'numpy'".
-_MISSING_FOR_TESTS = re.compile(r"the tests can't be used: .*(?:No module named '|ImportError: there is no )(\w+)")
+_MISSING_FOR_TESTS = re.compile(
+    r"the tests can't be used: .*(?:No module named '|ImportError: there is no )(\w++)(?!\.)"
+)
 _MISSING_MODULE = re.compile(
     r"^(?:.*: )?(?:ModuleNotFoundError: No module named '|ImportError: (?:Missing optional dependency '|`Import ))"
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports

@@ -257,3 +257,10 @@ def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
 def test_java_misses_its_main_only_when_it_starts() -> None:
     detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
     assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
+
+
+@pytest.mark.parametrize(("module", "is_missing"), [("numpy", True), ("numpy.typo", False)])
+def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(module: str, is_missing: bool) -> None:
+    detail = f"the tests can't be used: ModuleNotFoundError: No module named '{module}'"
+    found = result([judged(PROBLEMS[0], 0, Outcome.JUDGE_ERROR, detail)])
+    assert (("missing_package", 1, 1) in kinds(found)) is is_missing
