@@ -15,7 +15,18 @@ from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import with_tries
 from halo_forge.store import JudgedSample, Times
-from halo_forge.types import Anomaly, Case, FinishReason, Language, Outcome, Problem, Sample, SamplingOverrides, Verdict
+from halo_forge.types import (
+    Anomaly,
+    Case,
+    FinishReason,
+    Language,
+    Outcome,
+    Problem,
+    Sample,
+    SampleForm,
+    SamplingOverrides,
+    Verdict,
+)
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
@@ -264,3 +275,8 @@ def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(modul
     detail = f"the tests can't be used: ModuleNotFoundError: No module named '{module}'"
     found = result([judged(PROBLEMS[0], 0, Outcome.JUDGE_ERROR, detail)])
     assert (("missing_package", 1, 1) in kinds(found)) is is_missing
+
+
+def test_chat_answers_under_the_key_completion_do_not_hide_a_common_failure() -> None:
+    found = result(all_right(outcome=Outcome.TIME_LIMIT, form=SampleForm.COMPLETION))
+    assert [kind for kind, _, _ in kinds(found)] == ["chat_as_completion", "common_failure"]
