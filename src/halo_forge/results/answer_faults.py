@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import islice
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
@@ -133,15 +134,12 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     if problem.language is Language.BASH:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
-    body_starts = [0] if sample.form is SampleForm.COMPLETION else []  # a completion starts inside the function
+    starts_in_function = sample.form is SampleForm.COMPLETION and problem.tests is not None  # else it may be a script
+    body_starts = [0] if starts_in_function else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
-        position = 0
-        for _ in range(_MAX_DEFINITIONS):
-            if (position := text.find(name, position)) < 0:
-                break
-            position += len(name)
-            if (signature := syntax.signature.match(text, position)) is not None:
+        for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
+            if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
     return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)
 
