@@ -166,6 +166,8 @@ class RunWatch:
 def _bare_problem(facts: ProblemFacts) -> Problem:
     """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
     bare = Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
+    if facts.entry_point is not None:  # tests call that function, so a completion ends with it
+        bare = replace(bare, tests="")
     return replace(bare, suffix="", prompt_is_code=True) if facts.has_suffix else bare
 
 

@@ -20,7 +20,7 @@ from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Language, Outcome, Problem
+from halo_forge.types import FinishReason, Language, Outcome, Problem
 from halo_forge.types.episode import Call, EpisodeProgress, Step
 from support.storing import MADE, files_in, judge, judged_line, sample
 
@@ -168,3 +168,10 @@ def test_there_is_no_worst_case_while_the_problems_of_missing_samples_are_unknow
     store.write_pending(replace(PENDING, run={"model": {"name": "samples.jsonl"}}))
     judge(store, sample(0))
     assert read_unfinished(store.files).worst_case_pass_at_1 is None
+
+
+def test_a_completion_whose_function_has_ended_is_not_cut_off(store: RunStore) -> None:
+    store.write_pending(replace(PENDING, problems=(ProblemFacts("p", "h", entry_point="f"),)))
+    for index, text in enumerate(["    return 0\n\nassert f(", "    return ("]):
+        judge(store, replace(sample(index, text=text), finish_reason=FinishReason.LENGTH), Outcome.WRONG_ANSWER)
+    assert [(one.kind, one.samples) for one in read_unfinished(store.files).caveats[1:]] == [("cut_off", 1)]
