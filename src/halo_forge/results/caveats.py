@@ -181,7 +181,7 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
     counts = [(count.n, count.c + sum(later.c for later in count.tries.values())) for count in problems]  # any try
     if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
-    if missing := result.total_missing - result.missing:
+    if (missing := result.total_missing - result.missing) and result.unfinished is None:
         what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimate_note}"
         yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
     if unscored := result.total_unscored - result.unscored:

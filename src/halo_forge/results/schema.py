@@ -556,6 +556,11 @@ class Result(_ResultModel):
         name = self.setting("model", "name")
         return name if isinstance(name, str) else None
 
+    def with_caveats(self, caveats: Iterable[Caveat]) -> Self:
+        """A copy that has these caveats, and their sentences as its warnings."""
+        listed = tuple(caveats)
+        return self.model_copy(update={"caveats": listed, "warnings": tuple(map(str, listed))})
+
     def records(self, *, later_tries: bool = False) -> list[JSONObject]:
         """One dict per sample, with its verdict, read from the run's files. The list can be passed to ``pandas``.
 

@@ -302,9 +302,8 @@ def summarize(
     result = summary.result(
         ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s
     )
-    caveats = find_caveats(result, problems, summary.symptoms)
-    warnings = tuple(map(str, caveats))
-    return result.model_copy(update={"caveats": caveats, "warnings": warnings, "after_code": after_code.count()})
+    result = result.model_copy(update={"after_code": after_code.count()})
+    return result.with_caveats(find_caveats(result, problems, summary.symptoms))
 
 
 def _hardware_notes(run: JSONObject) -> list[str]:

@@ -173,5 +173,4 @@ def with_tries(
         }
     )
     first_caveats = (caveat for caveat in result.caveats if caveat.kind != MIXED_REVISIONS)  # checked again below
-    caveats = (*first_caveats, *caveats_of_tries(result, symptoms))
-    return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+    return result.with_caveats([*first_caveats, *caveats_of_tries(result, symptoms)])

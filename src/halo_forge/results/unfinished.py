@@ -137,20 +137,15 @@ class RunWatch:
         requested = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
+        result = result.model_copy(update={"unfinished": progress})
+        result = result.with_caveats(unfinished_caveats(result, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
             problems = ProblemSet(name="", source="", problems=tuple(self._problems.values()))
             with self._reading():
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
-        path = self.files.result
-        unfinished_fields = {
-            "unfinished": progress,
-            "intervals": Intervals(),
-            "path": str(path),
-            "name": path.name.removesuffix(".json"),
-        }
-        result = result.model_copy(update=unfinished_fields)
-        caveats = unfinished_caveats(result, self._summary.symptoms)
-        return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+
+        path, name = self.files.result, self.files.result.name.removesuffix(".json")
+        return result.model_copy(update={"intervals": Intervals(), "path": str(path), "name": name})
 
     @contextlib.contextmanager
     def _reading(self) -> Iterator[None]:

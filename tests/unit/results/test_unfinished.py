@@ -20,7 +20,7 @@ from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
-from halo_forge.types import FinishReason, Language, Outcome, Problem
+from halo_forge.types import Feedback, FinishReason, Language, Outcome, Problem
 from halo_forge.types.episode import Call, EpisodeProgress, Step
 from support.storing import MADE, files_in, judge, judged_line, sample
 
@@ -175,3 +175,14 @@ def test_a_completion_whose_function_has_ended_is_not_cut_off(store: RunStore) -
     for index, text in enumerate(["    return 0\n\nassert f(", "    return ("]):
         judge(store, replace(sample(index, text=text), finish_reason=FinishReason.LENGTH), Outcome.WRONG_ANSWER)
     assert [(one.kind, one.samples) for one in read_unfinished(store.files).caveats[1:]] == [("cut_off", 1)]
+
+
+def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
+    store.write_pending(replace(PENDING, run=RUN | {"tries": 2, "feedback": "full"}))
+    for name in "pq":
+        judge(store, sample(0, name), Outcome.WRONG_ANSWER)
+    with store.open_try(Feedback.FULL, 2) as second:
+        judge(second, sample(0))
+    result = read_unfinished(store.files)
+    assert [caveat.kind for caveat in result.caveats] == ["unfinished", "full_feedback"]
+    assert (result.pass_after_tries[2], result.rates["pass_after_2"].low) == (1.0, None)
