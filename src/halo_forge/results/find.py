@@ -30,7 +30,6 @@ ResultSource = Result | str | os.PathLike[str]
 """A result, its file, or a folder of results."""
 
 _RUN_JSON = ".run.json"
-_TRIES_FOLDER = re.compile(r"\.tries(\.old-\d+)?$")  # the later tries of a run, or their backup
 _MAX_DEPTH = 4  # levels of folders that are searched below the named one
 _MAX_ENTRIES = 5_000
 _HEAD_BYTES = 512
@@ -161,8 +160,7 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     results = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results
-    outside_tries = (file for file in files if not _TRIES_FOLDER.search(file.parent.name))
-    runs = (files_of_run(file) for file in outside_tries if file.name.endswith(_RUN_JSON))
+    runs = (files_of_run(file) for file in files if file.name.endswith(_RUN_JSON))
     without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
     if unfinished:
         results += without_result

@@ -29,6 +29,8 @@ from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Problem
 
+_TRIES_FOLDER = re.compile(r"\.tries(\.old-\d+)?$")  # later tries, or their backup; they never get a result file
+
 
 @dataclass(frozen=True, slots=True)
 class Restart:
@@ -38,7 +40,7 @@ class Restart:
 def files_of_run(path: str | Path) -> RunFiles | None:
     """The files of a run, given the path of its result, its samples or its settings; ``None`` if there is no run."""
     name = os.fspath(path)
-    if os.path.isdir(name):
+    if os.path.isdir(name) or _TRIES_FOLDER.search(Path(name).absolute().parent.name):
         return None
     name = re.sub(r"\.(samples\.jsonl|run\.json)$", ".json", name)
     stem = name.removesuffix(".json")  # --output takes "x" as well as "x.json", and both have the same other files

@@ -186,3 +186,10 @@ def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     result = read_unfinished(store.files)
     assert [caveat.kind for caveat in result.caveats] == ["unfinished", "full_feedback"]
     assert (result.pass_after_tries[2], result.rates["pass_after_2"].low) == (1.0, None)
+
+
+def test_a_later_try_is_no_stopped_run(store: RunStore) -> None:
+    with store.open_try(Feedback.ERRORS, 2) as second:
+        judge(second, sample(0))
+    (result,) = load_results([second.files.samples]).results
+    assert (result.unfinished, result.passed) == (None, 1)
