@@ -7,7 +7,7 @@ described by a "gap": a sentence that the report shows to the reader.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -21,7 +21,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
-from halo_forge.store import RunFiles, Scope, read_samples_file
+from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -159,14 +159,19 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
     return replace(sample, problem_id=joined_id(benchmark, sample.problem_id))
 
 
-def mismatch_messages(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
+def mismatch_messages(result: Result, answers: Sequence[StoredAnswer | JudgedSample]) -> Iterator[str]:
     """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
-    counts = {} if result.problems is None else result.problems
+    counts = result.problems or {}
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
+
+
+def lacks_tries(result: Result, files: RunFiles) -> bool:
+    """Whether the result counts later tries, but was copied without their folder."""
+    return any(later.samples for later in result.later_tries.values()) and not files.tries.exists()
 
 
 def _read_answers(
@@ -191,7 +196,7 @@ def _read_answers(
             answers[sample.key] = answer
     except SampleFileError as error:
         gaps.append(f"Not all samples: {error}.")
-    if any(later.samples for later in result.later_tries.values()) and not files.tries.exists():
+    if lacks_tries(result, files):
         gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
     return answers.values()
 

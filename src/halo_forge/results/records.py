@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import fields
 from enum import Enum
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.results.companion_files import files_of_result, stored_problems
+from halo_forge.results.companion_files import files_of_result, lacks_tries, mismatch_messages, stored_problems
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try, tries_of
 from halo_forge.solvers.conversation import conversation
@@ -23,23 +22,24 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     """One dict per sample of `result`, with its verdict; see `Result.records`."""
     result = first_try(result)
     files = files_of_result(result) if result.path else None
-    if files is None or not (files.samples.exists() and files.problems.exists()):
+    has_first_tries = files is not None and files.samples.exists() and files.problems.exists()
+    if files is None or not has_first_tries or (later_tries and lacks_tries(result, files)):
         raise ResultFileError(f"the samples of {quote_path(result.path)} are not beside it; copy all files of the run")
     gaps: list[str] = []
     problems = stored_problems(files, gaps)
     if gaps:
         raise ResultFileError(gaps[0])
-    positions = {name: position for position, name in enumerate(problems)}
-    in_scope = Scope(problems, result.setting("samples")).of(read_samples_file(files.samples))
-    records = [_record(judged, problems[judged.sample.problem_id]) for judged in in_scope]
-    passed = Counter(record["problem_id"] for record in records if record["passed"])
-    scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
-    if any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items()):
+
+    first = list(Scope(problems, result.setting("samples")).of(read_samples_file(files.samples)))
+    if any(mismatch_messages(result, first)):
         raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+
+    records = [_record(judged, problems[judged.sample.problem_id]) for judged in first]
     if later_tries:
         later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)
         records = [{**record, "try": 1} for record in records]
         records += [{**_record(judged, problems[judged.sample.problem_id]), "try": number} for number, judged in later]
+    positions = {name: position for position, name in enumerate(problems)}
     return sorted(records, key=lambda record: (positions[record["problem_id"]], record["index"]))
 
 

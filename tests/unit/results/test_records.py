@@ -10,7 +10,7 @@ from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.results import load_results
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import LaterTry, Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Language, Outcome, Problem
@@ -46,3 +46,10 @@ def test_a_damaged_file_of_problems_is_named(result: Result, tmp_path: Path) -> 
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:
     assert AfterTries.of(result, 2).solved == 1
     assert tabulate([result], tries=2).rows[0].solved == 1
+
+
+def test_later_tries_that_were_not_copied_are_not_left_out_silently(result: Result) -> None:
+    copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=1)}})
+    assert len(copied.records()) == 2
+    with pytest.raises(ResultFileError, match="copy all files"):
+        copied.records(later_tries=True)
