@@ -17,7 +17,7 @@ _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before
 _MAX_REASON_CHARS = 200
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
 _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
-# Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):", Go's "# pkg".
+# Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):", "# package".
 _UNINFORMATIVE_LINE = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$|# ")
 _EXCEPTION = re.compile(r"^\w*Error: .*", re.MULTILINE)  # warnings, or Node's place and source line, may precede it
 

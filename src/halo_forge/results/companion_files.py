@@ -7,7 +7,7 @@ described by a "gap": a sentence that the report shows to the reader.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -21,7 +21,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
-from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -159,7 +159,7 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
     return replace(sample, problem_id=joined_id(benchmark, sample.problem_id))
 
 
-def mismatch_messages(result: Result, answers: Sequence[StoredAnswer | JudgedSample]) -> Iterator[str]:
+def mismatch_messages(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
     """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)

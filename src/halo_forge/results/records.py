@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import fields
 from enum import Enum
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.results.companion_files import files_of_result, lacks_tries, mismatch_messages, stored_problems
+from halo_forge.results.companion_files import files_of_result, lacks_tries, stored_problems
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try, tries_of
 from halo_forge.solvers.conversation import conversation
@@ -29,17 +30,17 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     problems = stored_problems(files, gaps)
     if gaps:
         raise ResultFileError(gaps[0])
-
-    first = list(Scope(problems, result.setting("samples")).of(read_samples_file(files.samples)))
-    if any(mismatch_messages(result, first)):
+    positions = {name: position for position, name in enumerate(problems)}
+    in_scope = Scope(problems, result.setting("samples")).of(read_samples_file(files.samples))
+    records = [_record(judged, problems[judged.sample.problem_id]) for judged in in_scope]
+    passed = Counter(record["problem_id"] for record in records if record["passed"])
+    scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
+    if any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items()):
         raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
-
-    records = [_record(judged, problems[judged.sample.problem_id]) for judged in first]
     if later_tries:
         later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)
         records = [{**record, "try": 1} for record in records]
         records += [{**_record(judged, problems[judged.sample.problem_id]), "try": number} for number, judged in later]
-    positions = {name: position for position, name in enumerate(problems)}
     return sorted(records, key=lambda record: (positions[record["problem_id"]], record["index"]))
 
 
