@@ -57,31 +57,18 @@ class _JudgedRun:
         """How many of all judged problems are affected, as text: ``2 of 8 problems``."""
         return f"{len(affected)} of {pluralise(self.result.total or 0, 'problem')}"
 
-    def frequent_faults(self) -> list[tuple[AnswerFault, Affected]]:
-        """The answer faults that are frequent enough to point to the set-up, the most frequent first."""
-        min_samples = max(answer_faults.MIN_SAMPLES, answer_faults.MIN_SHARE * self.result.samples.total)
-        faults = [] if self.is_later_try else by_frequency(self.symptoms.answer_faults)
-        return [(fault, affected) for fault, affected in faults if affected.samples >= min_samples]
-
     def problem_caveat(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
         counts = self.result.problems or {}
         return Caveat(kind, what, advice, len(problems), sum(counts[problem.id].n for problem in problems))
 
 
-def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> tuple[Caveat, ...]:
-    """The caveats of a new result."""
+def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
+    """The caveats of a new result. Checks that need the problems' tests find nothing in a set without problems."""
+    yield from problems.caveats
+    yield from _caveats_from_warnings(problems.warnings)
     judged = [problem for problem in problems.problems if problem.id in (result.problems or {})]
-    return (
-        *problems.caveats,
-        *_caveats_from_warnings(problems.warnings),
-        *_all_caveats(_JudgedRun(result, judged, symptoms)),
-    )
-
-
-def unfinished_caveats(result: Result, symptoms: Symptoms) -> tuple[Caveat, ...]:
-    """The caveats of an unfinished run. Checks that need the problems' tests only run for the final result."""
-    return tuple(_all_caveats(_JudgedRun(result, (), symptoms)))
+    yield from _all_caveats(_JudgedRun(result, judged, symptoms))
 
 
 def caveats_of(result: Result) -> tuple[Caveat, ...]:
@@ -348,9 +335,12 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
-    for fault, affected in run.frequent_faults():
-        what = f"{run.share(affected)} {answer_faults.DESCRIPTIONS[fault]}"
-        yield _on_samples(fault.value, affected, what, answer_faults.remedy(fault, run.result))
+    """Warn of the faults that are frequent enough to point to the set-up."""
+    min_samples = max(answer_faults.MIN_SAMPLES, answer_faults.MIN_SHARE * run.result.samples.total)
+    for fault, affected in by_frequency(run.symptoms.answer_faults):
+        if affected.samples >= min_samples:
+            what = f"{run.share(affected)} {answer_faults.DESCRIPTIONS[fault]}"
+            yield _on_samples(fault.value, affected, what, answer_faults.remedy(fault, run.result))
 
 
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
@@ -437,14 +427,11 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     modules = run.result.missing_modules
     to_list = (name for name, samples in modules.items() if samples >= frequent or _is_real_package(name, run.problems))
     for name in islice(to_list, _MAX_LISTED):
-        samples = modules[name]
         affected = run.symptoms.missing_modules.get(name)
         problems = None if affected is None else len(affected.problems)
-        what = f"{pluralise(samples, 'sample')} failed because the module {name} is not installed"
-        if _is_real_package(name, run.problems):
-            yield Caveat("missing_package", what, advice, problems, samples)
-        else:
-            yield Caveat("missing_package", what, f"unless the model invented it, {advice}", problems, samples)
+        what = f"{pluralise(modules[name], 'sample')} failed because the module {name} is not installed"
+        doubt = "" if _is_real_package(name, run.problems) else "unless the model invented it, "
+        yield Caveat("missing_package", what, doubt + advice, problems, modules[name])
     for name, unjudged in by_frequency(run.symptoms.missing_for_tests)[:_MAX_LISTED]:
         what = f"{pluralise(len(unjudged.problems), 'problem')} could not be judged because {name} is not installed"
         yield _on_samples("missing_package", unjudged, what, advice)

@@ -17,7 +17,7 @@ from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.caveats import unfinished_caveats
+from halo_forge.results.caveats import find_caveats
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
@@ -140,9 +140,10 @@ class RunWatch:
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         result = result.model_copy(update={"unfinished": progress})
-        result = result.with_caveats(unfinished_caveats(result, self._summary.symptoms))
+        no_problems = ProblemSet(name="", source="", problems=())  # their tests are not known here
+        result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
-            problems = ProblemSet(name="", source="", problems=tuple(self._problems.values()))
+            problems = replace(no_problems, problems=tuple(self._problems.values()))
             with self._reading():
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
 
