@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
@@ -156,7 +155,7 @@ def _starts_like_result(path: Path) -> bool:
 
 def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
-    files = list(_files_under(Path(path), _MAX_DEPTH))
+    files = [entry for entry in _entries_under(Path(path)) if not entry.is_dir()]
     results = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results
@@ -174,16 +173,21 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     return sorted(results, key=natural_sort_key)
 
 
-def _files_under(folder: Path, depth: int) -> Iterator[Path]:
-    try:
-        entries = list(folder.iterdir())
-    except OSError as error:
-        raise ResultFileError(f"{quote_path(str(folder))}: cannot be read: {error.strerror}") from None
-    for entry in entries:
-        if not entry.is_dir():
-            yield entry
-        elif depth and not entry.name.startswith("."):
-            yield from _files_under(entry, depth - 1)
+def _entries_under(top: Path, *, skip_unreadable: bool = False) -> Iterator[Path]:
+    """The files and folders under `top`, breadth first. Hidden folders are not searched."""
+    folders = [top]
+    for _ in range(_MAX_DEPTH + 1):
+        parents, folders = folders, []
+        for parent in parents:
+            try:
+                with os.scandir(parent) as entries:
+                    for entry in entries:
+                        if entry.is_dir() and not entry.name.startswith("."):
+                            folders.append(Path(entry.path))
+                        yield Path(entry.path)
+            except OSError as error:
+                if not skip_unreadable:
+                    raise ResultFileError(f"{quote_path(str(parent))}: cannot be read: {error.strerror}") from None
 
 
 def _may_be_result(path: Path) -> bool:
@@ -213,27 +217,13 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
     """
     loaded_paths = {os.path.realpath(result.path) for result in results}
     folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
-    entries = islice((file for folder in folders for file in _entries_below(folder)), _MAX_ENTRIES)
+    below = (file for top in folders for file in _entries_under(top, skip_unreadable=True) if file.parent != top)
     by_real_path = {
         os.path.realpath(file): str(file)
-        for file in entries
+        for file in islice(below, _MAX_ENTRIES)
         if (file.suffix == ".json" or _is_output_of_run(file)) and _starts_like_result(file)
     }
     return sorted((file for real, file in by_real_path.items() if real not in loaded_paths), key=natural_sort_key)
-
-
-def _entries_below(top: Path) -> Iterator[Path]:
-    """The files and folders inside the subfolders of `top`, breadth first."""
-    folders = [top]
-    for depth in range(_MAX_DEPTH + 1):
-        parents, folders = folders, []
-        for parent in parents:
-            with suppress(OSError), os.scandir(parent) as entries:
-                for entry in entries:
-                    if entry.is_dir() and not entry.name.startswith("."):
-                        folders.append(Path(entry.path))
-                    if depth > 0:  # depth 0 has the entries of `top` itself
-                        yield Path(entry.path)
 
 
 def with_unique_names(results: Sequence[Result]) -> list[Result]:
