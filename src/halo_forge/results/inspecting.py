@@ -43,11 +43,9 @@ class Overview:
     playing: tuple[EpisodeProgress, ...] = ()
 
     def add(self, events: Iterable[Restart | JudgedSample]) -> None:
-        """Record the failures among newly read samples. After a `Restart`, all samples are delivered again."""
+        """Record the failures in one pass over a run, in which a `Restart` can only precede the samples."""
         for event in events:
-            if isinstance(event, Restart):
-                self.failed.clear()
-            elif not event.verdict.passed:
+            if isinstance(event, JudgedSample) and not event.verdict.passed:
                 self.failed.setdefault(_kind_of(event), []).append(event.sample.problem_id)
 
 
