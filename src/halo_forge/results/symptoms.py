@@ -111,17 +111,19 @@ class Symptoms:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
-        # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
-        written = sample.text if sample.episode is None else _replies(sample.episode)
-        text_hash = hash(written) if written else None
-        if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
-            self._text_hashes[problem.id] = None
+
         cause = None if verdict.passed else self._cause(problem, sample, verdict)
         fault = None if cause is self.only_reasoning else fault_of(problem, sample, verdict)
         if fault is not None:
             self.answer_faults[fault].add(sample)
         if cause is not None and not (cause is self.cut_off and fault in _ENDLESS_FAULTS):
             cause.add(sample)
+
+        # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
+        written = sample.text if sample.episode is None else _replies(sample.episode)
+        text_hash = hash(written) if written and cause is not self.only_reasoning else None  # it may be hidden
+        if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
+            self._text_hashes[problem.id] = None
 
     def has_identical_samples(self, problem: Problem) -> bool:
         """Whether all judged samples of a problem have the same text, which is not empty."""
@@ -175,4 +177,4 @@ def by_frequency(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]
 
 def _replies(episode: Episode) -> str:
     """What the model wrote in an episode, without the parts that vary anyway: ids, token counts and command output."""
-    return repr([(step.reasoning, step.text, [call.shown for call in step.calls]) for step in episode.steps])
+    return "".join(repr((step.reasoning, step.text, [call.shown for call in step.calls])) for step in episode.steps)

@@ -280,3 +280,11 @@ def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(modul
 def test_chat_answers_under_the_key_completion_do_not_hide_a_common_failure() -> None:
     found = result(all_right(outcome=Outcome.TIME_LIMIT, form=SampleForm.COMPLETION))
     assert [kind for kind, _, _ in kinds(found)] == ["chat_as_completion", "common_failure"]
+
+
+def test_samples_without_an_answer_are_not_identical() -> None:
+    hidden_thinking = all_right(outcome=Outcome.NO_CODE, text="<think>\n", finish_reason=FinishReason.LENGTH)
+    assert kinds(result(hidden_thinking)) == [("only_reasoning", 10, 20)]
+    no_steps = Episode(AgentFormat.TEXT, "", "", ())
+    too_long = all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.CONTEXT, episode=no_steps)
+    assert kinds(result(too_long)) == [("prompt_too_long", 10, 20)]
