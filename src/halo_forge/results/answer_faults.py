@@ -16,7 +16,7 @@ from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
-from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
+from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.types.languages import Language
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -41,6 +41,7 @@ DESCRIPTIONS = {
 }
 """Each completes "5 of 16 samples …"."""
 
+WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _ANSWERED_FINISH_REASONS = (FinishReason.STOP, FinishReason.CODE, FinishReason.LENGTH, FinishReason.UNKNOWN)
 _NO_PROGRAM_OUTCOMES = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
 _QUOTED_CHARACTERS = 40  # an answer repeats the question if it starts with this much of it
@@ -134,7 +135,7 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     if problem.language is Language.BASH:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
-    starts_in_function = sample.form is SampleForm.COMPLETION and problem.tests is not None  # else it may be a script
+    starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
     body_starts = [0] if starts_in_function else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"

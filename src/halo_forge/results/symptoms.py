@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from halo_forge.answers.extract import is_only_reasoning, labelled_language
-from halo_forge.results.answer_faults import AnswerFault, fault_of, is_code_cut
-from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
+from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
+from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Episode
 from halo_forge.types.thinking import THINK
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
@@ -33,7 +33,6 @@ _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
     r"|Error: Main method not found"
 )
-_WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _ENDLESS_FAULTS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT, AnswerFault.EMPTY)
 _MAX_REASON_CHARS = 200
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
@@ -156,7 +155,7 @@ class Symptoms:
             return None  # a higher token limit would not help
         if is_code_cut(problem, sample, verdict):
             return self.cut_off
-        if problem.test_style in _WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
+        if problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
             return self.no_main
         is_csharp_error = problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR
         return self.csharp_errors if is_csharp_error else None
