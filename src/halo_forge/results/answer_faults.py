@@ -154,20 +154,18 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     prompt_styles = (result.setting("model", "prompt_style"), result.setting("sampling", "prompt_style"))
     has_completion_prompts = PromptStyle.COMPLETION in prompt_styles
     protocol = result.setting("protocol", "name")
-    if fault is AnswerFault.CHAT_AS_COMPLETION:
-        return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.LOOPS:
         penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
         if has_completion_prompts:
             return penalty
         return f"if this is a base model, give --prompt-style completion; else {penalty}"
-    # The remaining faults are EMPTY, NO_BODY and REPEATS_PROMPT. Suspect the prompt's wording first, then its style.
+    # For the other faults, suspect the prompt's wording first, then its style.
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and has_completion_prompts)
     if depends_on_wording and protocol is not None:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
-    if has_completion_prompts:
+    if has_completion_prompts or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
         return "--prompt-style completion lets the model continue the function itself"

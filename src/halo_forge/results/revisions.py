@@ -79,12 +79,10 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
     repeat = f"repeat its command with {rejudging_option(result)}"
-    if result.max_tries > 1:  # `benchmark score` knows only the first try
-        return f"to judge it again, {repeat}"
     output = f"{str(samples).removesuffix(_SAMPLES)}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
     arguments = [str(samples), "--prompts", prompts, *_judging_options(result), "--output", output]
-    if not all(argument.isprintable() for argument in arguments):
+    if result.max_tries > 1 or not all(map(str.isprintable, arguments)):  # `benchmark score` knows only the first try
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
     return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
