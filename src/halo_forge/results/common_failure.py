@@ -91,10 +91,10 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the answer was cut at the token limit, and is no whole program", "give more with --max-tokens"
     if outcome in _REASON_AND_ADVICE:
         yield _REASON_AND_ADVICE[outcome]
-    lacks_function = "\nNameError: " in verdict.detail  # the tests call a name that the answer does not define
-    if outcome is Outcome.WRONG_ANSWER and not lacks_function:
+    line = _first_reason(verdict.detail)
+    if outcome is Outcome.WRONG_ANSWER and not line.startswith("NameError"):  # a NameError: the function is missing
         yield from _near_miss_reasons(problem, verdict)
-    elif line := _first_reason(verdict.detail):
+    elif line:
         yield line, _advice(line, outcome)
 
 
