@@ -9,13 +9,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import islice
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
-from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
+from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.types.languages import Language
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -40,6 +41,7 @@ DESCRIPTIONS = {
 }
 """Each completes "5 of 16 samples …"."""
 
+WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _ANSWERED_FINISH_REASONS = (FinishReason.STOP, FinishReason.CODE, FinishReason.LENGTH, FinishReason.UNKNOWN)
 _NO_PROGRAM_OUTCOMES = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
 _QUOTED_CHARACTERS = 40  # an answer repeats the question if it starts with this much of it
@@ -133,15 +135,12 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     if problem.language is Language.BASH:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
-    body_starts = [0] if sample.form is SampleForm.COMPLETION else []  # a completion starts inside the function
+    starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
+    body_starts = [0] if starts_in_function else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
-        position = 0
-        for _ in range(_MAX_DEFINITIONS):
-            if (position := text.find(name, position)) < 0:
-                break
-            position += len(name)
-            if (signature := syntax.signature.match(text, position)) is not None:
+        for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
+            if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
     return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)
 
@@ -155,20 +154,18 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     prompt_styles = (result.setting("model", "prompt_style"), result.setting("sampling", "prompt_style"))
     has_completion_prompts = PromptStyle.COMPLETION in prompt_styles
     protocol = result.setting("protocol", "name")
-    if fault is AnswerFault.CHAT_AS_COMPLETION:
-        return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.LOOPS:
         penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
         if has_completion_prompts:
             return penalty
         return f"if this is a base model, give --prompt-style completion; else {penalty}"
-    # The remaining faults are EMPTY, NO_BODY and REPEATS_PROMPT. Suspect the prompt's wording first, then its style.
+    # For the other faults, suspect the prompt's wording first, then its style.
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and has_completion_prompts)
     if depends_on_wording and protocol is not None:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
-    if has_completion_prompts:
+    if has_completion_prompts or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
         return "--prompt-style completion lets the model continue the function itself"

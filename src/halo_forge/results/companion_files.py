@@ -163,10 +163,15 @@ def mismatch_messages(result: Result, answers: tuple[StoredAnswer, ...]) -> Iter
     """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
-    counts = {} if result.problems is None else result.problems
+    counts = result.problems or {}
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
+
+
+def lacks_tries(result: Result, files: RunFiles) -> bool:
+    """Whether the result counts later tries, but was copied without their folder."""
+    return any(later.samples for later in result.later_tries.values()) and not files.tries.exists()
 
 
 def _read_answers(
@@ -191,7 +196,7 @@ def _read_answers(
             answers[sample.key] = answer
     except SampleFileError as error:
         gaps.append(f"Not all samples: {error}.")
-    if any(later.samples for later in result.later_tries.values()) and not files.tries.exists():
+    if lacks_tries(result, files):
         gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
     return answers.values()
 

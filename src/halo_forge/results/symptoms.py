@@ -12,25 +12,27 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from halo_forge.answers.extract import is_only_reasoning, labelled_language
-from halo_forge.results.answer_faults import AnswerFault, fault_of, is_code_cut
-from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
+from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
+from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Episode
 from halo_forge.types.thinking import THINK
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")
 # Both capture the module, as in "ModuleNotFoundError: No module named 'numpy'".
-_MISSING_FOR_TESTS = re.compile(r"the tests can't be used: .*(?:No module named '|ImportError: there is no )(\w+)")
+_MISSING_FOR_TESTS = re.compile(
+    r"the tests can't be used: .*(?:No module named '|ImportError: there is no )(\w++)(?!\.)"
+)
 _MISSING_MODULE = re.compile(
     r"^(?:.*: )?(?:ModuleNotFoundError: No module named '|ImportError: (?:Missing optional dependency '|`Import ))"
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports
     re.MULTILINE,
 )
-# How the linkers of C and C++, and the compilers of Rust, Go and C#, report a missing main function.
+# How the linkers of C and C++, the compilers of Rust, Go and C#, and Java's launcher report a missing main function.
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
+    r"|Error: Main method not found"
 )
-_WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _ENDLESS_FAULTS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT, AnswerFault.EMPTY)
 _MAX_REASON_CHARS = 200
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
@@ -108,17 +110,19 @@ class Symptoms:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
-        # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
-        written = sample.text if sample.episode is None else _replies(sample.episode)
-        text_hash = hash(written) if written else None
-        if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
-            self._text_hashes[problem.id] = None
+
         cause = None if verdict.passed else self._cause(problem, sample, verdict)
         fault = None if cause is self.only_reasoning else fault_of(problem, sample, verdict)
         if fault is not None:
             self.answer_faults[fault].add(sample)
         if cause is not None and not (cause is self.cut_off and fault in _ENDLESS_FAULTS):
             cause.add(sample)
+
+        # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
+        written = sample.text if sample.episode is None else _replies(sample.episode)
+        text_hash = hash(written) if written and cause is not self.only_reasoning else None  # it may be hidden
+        if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
+            self._text_hashes[problem.id] = None
 
     def has_identical_samples(self, problem: Problem) -> bool:
         """Whether all judged samples of a problem have the same text, which is not empty."""
@@ -151,12 +155,10 @@ class Symptoms:
             return None  # a higher token limit would not help
         if is_code_cut(problem, sample, verdict):
             return self.cut_off
-        return self._compile_cause(problem, verdict) if verdict.outcome is Outcome.COMPILE_ERROR else None
-
-    def _compile_cause(self, problem: Problem, verdict: Verdict) -> Affected | None:
-        if problem.test_style in _WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
+        if problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
             return self.no_main
-        return self.csharp_errors if problem.language is Language.CSHARP else None
+        is_csharp_error = problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR
+        return self.csharp_errors if is_csharp_error else None
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:
@@ -174,4 +176,4 @@ def by_frequency(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]
 
 def _replies(episode: Episode) -> str:
     """What the model wrote in an episode, without the parts that vary anyway: ids, token counts and command output."""
-    return repr([(step.reasoning, step.text, [call.shown for call in step.calls]) for step in episode.steps])
+    return "".join(repr((step.reasoning, step.text, [call.shown for call in step.calls])) for step in episode.steps)

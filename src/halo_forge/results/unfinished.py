@@ -17,7 +17,7 @@ from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.caveats import unfinished_caveats
+from halo_forge.results.caveats import find_caveats
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
@@ -29,6 +29,8 @@ from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Problem
 
+_TRIES_FOLDER = re.compile(r"\.tries(\.old-\d+)?$")  # later tries, or their backup; they never get a result file
+
 
 @dataclass(frozen=True, slots=True)
 class Restart:
@@ -38,7 +40,7 @@ class Restart:
 def files_of_run(path: str | Path) -> RunFiles | None:
     """The files of a run, given the path of its result, its samples or its settings; ``None`` if there is no run."""
     name = os.fspath(path)
-    if os.path.isdir(name):
+    if os.path.isdir(name) or _TRIES_FOLDER.search(Path(name).absolute().parent.name):
         return None
     name = re.sub(r"\.(samples\.jsonl|run\.json)$", ".json", name)
     stem = name.removesuffix(".json")  # --output takes "x" as well as "x.json", and both have the same other files
@@ -137,20 +139,16 @@ class RunWatch:
         requested = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
+        result = result.model_copy(update={"unfinished": progress})
+        no_problems = ProblemSet(name="", source="", problems=())  # their tests are not known here
+        result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
-            problems = ProblemSet(name="", source="", problems=tuple(self._problems.values()))
+            problems = replace(no_problems, problems=tuple(self._problems.values()))
             with self._reading():
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
-        path = self.files.result
-        unfinished_fields = {
-            "unfinished": progress,
-            "intervals": Intervals(),
-            "path": str(path),
-            "name": path.name.removesuffix(".json"),
-        }
-        result = result.model_copy(update=unfinished_fields)
-        caveats = unfinished_caveats(result, self._summary.symptoms)
-        return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+
+        path, name = self.files.result, self.files.result.name.removesuffix(".json")
+        return result.model_copy(update={"intervals": Intervals(), "path": str(path), "name": name})
 
     @contextlib.contextmanager
     def _reading(self) -> Iterator[None]:
@@ -166,6 +164,8 @@ class RunWatch:
 def _bare_problem(facts: ProblemFacts) -> Problem:
     """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
     bare = Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
+    if facts.entry_point is not None:  # tests call that function, so a completion ends with it
+        bare = replace(bare, tests="")
     return replace(bare, suffix="", prompt_is_code=True) if facts.has_suffix else bare
 
 

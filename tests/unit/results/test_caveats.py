@@ -15,7 +15,18 @@ from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import with_tries
 from halo_forge.store import JudgedSample, Times
-from halo_forge.types import Anomaly, Case, FinishReason, Language, Outcome, Problem, Sample, SamplingOverrides, Verdict
+from halo_forge.types import (
+    Anomaly,
+    Case,
+    FinishReason,
+    Language,
+    Outcome,
+    Problem,
+    Sample,
+    SampleForm,
+    SamplingOverrides,
+    Verdict,
+)
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
@@ -252,3 +263,28 @@ def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
     assert (
         kinds(summarize(ProblemSet("p", "here", (problem,)), [no_code], (1,), RUN | {"tools": {"mcs": "1"}}, 1)) == []
     )
+
+
+def test_java_misses_its_main_only_when_it_starts() -> None:
+    detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
+    assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
+
+
+@pytest.mark.parametrize(("module", "is_missing"), [("numpy", True), ("numpy.typo", False)])
+def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(module: str, is_missing: bool) -> None:
+    detail = f"the tests can't be used: ModuleNotFoundError: No module named '{module}'"
+    found = result([judged(PROBLEMS[0], 0, Outcome.JUDGE_ERROR, detail)])
+    assert (("missing_package", 1, 1) in kinds(found)) is is_missing
+
+
+def test_chat_answers_under_the_key_completion_do_not_hide_a_common_failure() -> None:
+    found = result(all_right(outcome=Outcome.TIME_LIMIT, form=SampleForm.COMPLETION))
+    assert [kind for kind, _, _ in kinds(found)] == ["chat_as_completion", "common_failure"]
+
+
+def test_samples_without_an_answer_are_not_identical() -> None:
+    hidden_thinking = all_right(outcome=Outcome.NO_CODE, text="<think>\n", finish_reason=FinishReason.LENGTH)
+    assert kinds(result(hidden_thinking)) == [("only_reasoning", 10, 20)]
+    no_steps = Episode(AgentFormat.TEXT, "", "", ())
+    too_long = all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.CONTEXT, episode=no_steps)
+    assert kinds(result(too_long)) == [("prompt_too_long", 10, 20)]
