@@ -346,7 +346,9 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.cut_off).samples:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
-        advice = _advice_by_source(run, "allow more with --max-tokens", "sample them again with a higher limit")
+        has_own_limit = any(problem.sampling.max_tokens for problem in run.problems if problem.id in affected.problems)
+        more = "raise the problems' own max_tokens" if has_own_limit else "allow more with --max-tokens"
+        advice = _advice_by_source(run, more, "sample them again with a higher limit")
         yield _on_samples("cut_off", affected, what, advice)
 
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
@@ -27,11 +28,6 @@ _REASON_AND_ADVICE = {
         "ask for code in the prompt; a base model is asked with --prompt-style completion",
     ),
     Outcome.BAD_EDIT: ("the edit cannot be applied", "see in a few samples whether they name the files as asked"),
-    Outcome.TIME_LIMIT: (
-        "the program ran out of time",
-        "see whether programs wait for input that never comes; else give more with --time-limit",
-    ),
-    Outcome.MEMORY_LIMIT: ("the program ran out of memory", "give more with --memory-limit"),
     Outcome.OUTPUT_LIMIT: ("the program printed too much", "see in a few samples what they print"),
 }
 
@@ -78,7 +74,7 @@ class FailureReasons:
 
 def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tuple[str, str]]:
     """Yield (reason, advice) pairs for a failure, best first. Yields nothing if only the model is at fault."""
-    outcome = verdict.outcome
+    outcome, own_tokens = verdict.outcome, problem.sampling.max_tokens
     if verdict.passed:
         return
     if sample.finish_reason is FinishReason.CONTEXT:
@@ -88,7 +84,12 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if not sample.text or sample.text.isspace():
         yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
-        yield "the answer was cut at the token limit, and is no whole program", "give more with --max-tokens"
+        yield "the answer was cut at the token limit, and is no whole program", _more("max_tokens", own_tokens)
+    if outcome is Outcome.TIME_LIMIT:
+        more_time = _more("time_limit", problem.limits.cpu_s)
+        yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
+    if outcome is Outcome.MEMORY_LIMIT:
+        yield "the program ran out of memory", _more("memory_limit", problem.limits.memory_mb)
     if outcome in _REASON_AND_ADVICE:
         yield _REASON_AND_ADVICE[outcome]
     line = _first_reason(verdict.detail)
@@ -96,6 +97,11 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield from _near_miss_reasons(problem, verdict)
     elif line:
         yield line, _advice(line, outcome)
+
+
+def _more(key: str, own_limit: float | None) -> str:
+    """How to raise a limit. An option does not override a problem's own limit."""
+    return f"give more with {option_of(key)}" if own_limit is None else f"raise the problems' own {key}"
 
 
 def _first_reason(detail: str) -> str:

@@ -20,6 +20,7 @@ from halo_forge.types import (
     Case,
     FinishReason,
     Language,
+    LimitOverrides,
     Outcome,
     Problem,
     Sample,
@@ -288,3 +289,24 @@ def test_samples_without_an_answer_are_not_identical() -> None:
     no_steps = Episode(AgentFormat.TEXT, "", "", ())
     too_long = all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.CONTEXT, episode=no_steps)
     assert kinds(result(too_long)) == [("prompt_too_long", 10, 20)]
+
+
+@pytest.mark.parametrize(
+    ("own", "how_it_fails", "key"),
+    [
+        ({"limits": LimitOverrides(cpu_s=1)}, {"outcome": Outcome.TIME_LIMIT}, "time_limit"),
+        ({"limits": LimitOverrides(memory_mb=64)}, {"outcome": Outcome.MEMORY_LIMIT}, "memory_limit"),
+        (
+            {"sampling": SamplingOverrides(max_tokens=8)},
+            {"outcome": Outcome.COMPILE_ERROR, "text": "```cpp\nint main(", "finish_reason": FinishReason.LENGTH},
+            "max_tokens",
+        ),
+    ],
+)
+def test_no_option_is_advised_against_a_problems_own_limit(
+    own: dict[str, Any], how_it_fails: dict[str, Any], key: str
+) -> None:
+    problems = [replace(problem, **own) for problem in PROBLEMS]
+    found = result([judged(problem, 0, **how_it_fails) for problem in problems], problems)
+    (caveat,) = found.caveats
+    assert f"raise the problems' own {key}" in str(caveat)
