@@ -1,7 +1,7 @@
 """Parses a server's replies, with one reader for each API: OpenAI's completions and Responses, Anthropic's, Ollama's.
 
-Each reader recognises the events of its API by their keys, because a gateway does not always reply in the API of the
-request. The readers only collect pieces; `halo_forge.models.remote.reply` turns them into answers.
+An event's API is recognised by its keys, because a gateway does not always reply in the API of the request. The readers
+only collect pieces; `halo_forge.models.remote.reply` turns them into answers.
 """
 
 from __future__ import annotations
@@ -74,146 +74,92 @@ class PartialReply:
     usage: JSONObject = field(default_factory=dict)
     model: object = None
     provider: object = None
-
-    def add_envelope(self, event: JSONObject) -> None:
-        """Read the model, the provider and the usage, which every API except Anthropic's has at the top level."""
-        self.model = event.get("model") or self.model
-        self.provider = event.get("provider") or self.provider
-        self.usage = as_object(event.get("usage")) or self.usage
+    message: anthropic.MessageReader | None = None  # the events of the Messages API, for `finish_message`
+    streamed_items: list[JSONObject] = field(default_factory=list)  # the finished items of the Responses API
 
 
-class ApiReader:
-    """Reads the events of one API into `PartialReply`. A whole reply that was not streamed is one event."""
+def read_event(reply: PartialReply, event: JSONObject, max_tokens: int) -> None:
+    """Add an event of any API to `reply`. A whole reply that was not streamed is one event."""
+    kind = event.get("type")
+    if kind in anthropic.EVENTS and "choices" not in event:
+        reply.message = reply.message or anthropic.MessageReader()
+        reply.message.add(event)
+        return
 
-    def __init__(self, received: PartialReply, max_tokens: int) -> None:
-        self._reply = received
-        self._max_tokens = max_tokens
+    # The other APIs have these fields at the top level. A stream may end with an event that has only the counts.
+    body = as_object(event.get("response")) if kind in _LAST_RESPONSE_EVENTS else event
+    reply.model = body.get("model") or reply.model
+    reply.provider = body.get("provider") or reply.provider
+    reply.usage = as_object(body.get("usage")) or reply.usage
 
-    def accepts(self, event: JSONObject) -> bool:
-        """Whether an event belongs to this API."""
-        raise NotImplementedError
-
-    def read(self, event: JSONObject) -> None:
-        """Read an event for which `accepts` is true."""
-        raise NotImplementedError
-
-    def finish(self) -> None:
-        """Add what can only be read after the last event. Raises `AnswerFailed` if that event is missing."""
-
-
-class MessagesReader(ApiReader):
-    """Anthropic's Messages API."""
-
-    _message: anthropic.MessageReader | None = None
-
-    def accepts(self, event: JSONObject) -> bool:
-        return event.get("type") in anthropic.EVENTS and "choices" not in event
-
-    def read(self, event: JSONObject) -> None:
-        self._message = self._message or anthropic.MessageReader()
-        self._message.add(event)
-
-    def finish(self) -> None:
-        if (message := self._message) is None:
-            return
-        answer = self._reply.answers[0]
-        answer.reason = answer.reason or message.stop_reason
-        if answer.reason is None:
-            raise AnswerFailed("the stream ended before the answer did")
-        answer.add(message.message())
-        answer.other_echo = message.echo()
-        self._reply.model = message.model
-        self._reply.usage = message.usage()
+    if reports_loop(body):  # Ollama has aborted an answer that repeats one token, in any of its APIs
+        reply.answers[0].reason = REPETITION
+    elif isinstance(event.get("choices"), list):
+        _read_completions(reply, event["choices"])
+    elif kind == _ITEM_EVENT:
+        reply.streamed_items.append(as_object(event.get("item")))
+    elif "output" in body:
+        _read_response(reply, body, max_tokens)
+    elif "done" in event:
+        _read_ollama(reply, event)
 
 
-class LoopReader(ApiReader):
-    """Reads the error with which Ollama aborts an answer that repeats one token, in any of its APIs."""
+def finish_message(reply: PartialReply, message: anthropic.MessageReader) -> None:
+    """Anthropic's Messages API, which is read after its last event. Raises `AnswerFailed` if that is missing."""
+    answer = reply.answers[0]
+    answer.reason = answer.reason or message.stop_reason
+    if answer.reason is None:
+        raise AnswerFailed("the stream ended before the answer did")
+    answer.add(message.message())
+    answer.other_echo = message.echo()
+    reply.model = message.model
+    reply.usage = message.usage()
 
-    def accepts(self, event: JSONObject) -> bool:
-        return reports_loop(_unwrap_response(event))
 
-    def read(self, event: JSONObject) -> None:
-        self._reply.add_envelope(_unwrap_response(event))
-        self._reply.answers[0].reason = REPETITION
-
-
-class CompletionsReader(ApiReader):
+def _read_completions(reply: PartialReply, choices: list[object]) -> None:
     """OpenAI's chat completions and text completions."""
-
-    def accepts(self, event: JSONObject) -> bool:
-        return isinstance(event.get("choices"), list)
-
-    def read(self, event: JSONObject) -> None:
-        self._reply.add_envelope(event)
-        for position, choice in enumerate(event["choices"]):
-            if isinstance(choice, dict):
-                index = count_in(choice, "index")
-                self._read_choice(choice, self._reply.answers[position if index is None else index])
-
-    @staticmethod
-    def _read_choice(choice: JSONObject, answer: PartialAnswer) -> None:
-        answer.add(as_object(choice.get("delta") or choice.get("message") or choice))
-        if isinstance(ids := choice.get("token_ids"), list) and all(type(token) is int for token in ids):
-            answer.token_ids = [] if answer.token_ids is None else answer.token_ids
-            answer.token_ids += ids
-        if reason := choice.get("finish_reason"):
-            answer.reason = str(reason)
-            # OpenRouter maps some of a provider's failures to "stop"
-            raw_reason = str(choice.get("native_finish_reason"))
-            if _NATIVE_FAILURE.search(raw_reason) or raw_reason.lower() in BROKEN_CALLS:
-                answer.reason = raw_reason
+    for position, choice in enumerate(choices):
+        if isinstance(choice, dict):
+            index = count_in(choice, "index")
+            _read_choice(choice, reply.answers[position if index is None else index])
 
 
-class ResponsesReader(ApiReader):
+def _read_choice(choice: JSONObject, answer: PartialAnswer) -> None:
+    answer.add(as_object(choice.get("delta") or choice.get("message") or choice))
+    if isinstance(ids := choice.get("token_ids"), list) and all(type(token) is int for token in ids):
+        answer.token_ids = [] if answer.token_ids is None else answer.token_ids
+        answer.token_ids += ids
+    if reason := choice.get("finish_reason"):
+        answer.reason = str(reason)
+        # OpenRouter maps some of a provider's failures to "stop"
+        raw_reason = str(choice.get("native_finish_reason"))
+        if _NATIVE_FAILURE.search(raw_reason) or raw_reason.lower() in BROKEN_CALLS:
+            answer.reason = raw_reason
+
+
+def _read_response(reply: PartialReply, response: JSONObject, max_tokens: int) -> None:
     """OpenAI's Responses API. The last event of a stream repeats the whole response, so the deltas are ignored."""
-
-    _streamed_items: tuple[JSONObject, ...] = ()
-
-    def accepts(self, event: JSONObject) -> bool:
-        return "output" in event or event.get("type") in (_ITEM_EVENT, *_LAST_RESPONSE_EVENTS)
-
-    def read(self, event: JSONObject) -> None:
-        if event.get("type") == _ITEM_EVENT:
-            self._streamed_items += (as_object(event.get("item")),)
-        response = _unwrap_response(event)
-        self._reply.add_envelope(response)
-        if "output" in response:
-            self._read_response(response, self._reply.answers[0])
-
-    def _read_response(self, response: JSONObject, answer: PartialAnswer) -> None:
-        output = response["output"] if isinstance(response["output"], list) else ()
-        items = tuple(map(as_object, output)) or self._streamed_items  # some gateways do not repeat them at the end
-        answer.other_echo = responses.echo_of(items)
-        for item in items:
-            if item.get("type") == "reasoning":
-                answer.add({"reasoning": item.get("content") or item.get("summary")})
-            else:
-                answer.add(item)
-        answer.reason = as_object(response.get("incomplete_details")).get("reason") or response.get("status")
-        if answer.reason == "completed" and (read_usage(self._reply.usage).completion or 0) >= self._max_tokens:
-            answer.reason = "max_output_tokens"  # llama-server and Ollama report "completed" even at the limit
+    answer = reply.answers[0]
+    output = response["output"] if isinstance(response["output"], list) else ()
+    items = list(map(as_object, output)) or reply.streamed_items  # some gateways do not repeat them at the end
+    answer.other_echo = responses.echo_of(items)
+    for item in items:
+        if item.get("type") == "reasoning":
+            answer.add({"reasoning": item.get("content") or item.get("summary")})
+        else:
+            answer.add(item)
+    answer.reason = as_object(response.get("incomplete_details")).get("reason") or response.get("status")
+    if answer.reason == "completed" and (read_usage(reply.usage).completion or 0) >= max_tokens:
+        answer.reason = "max_output_tokens"  # llama-server and Ollama report "completed" even at the limit
 
 
-class OllamaReader(ApiReader):
+def _read_ollama(reply: PartialReply, event: JSONObject) -> None:
     """Ollama's own ``/api/chat`` and ``/api/generate``."""
-
-    def accepts(self, event: JSONObject) -> bool:
-        return "done" in event
-
-    def read(self, event: JSONObject) -> None:
-        self._reply.add_envelope(event)
-        answer = self._reply.answers[0]
-        answer.add(
-            as_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")}
-        )
-        answer.reason = event.get("done_reason") or ("stop" if event["done"] else None)
-        if event["done"]:
-            counts = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
-            self._reply.usage = counts
-
-
-READERS = (MessagesReader, LoopReader, CompletionsReader, ResponsesReader, OllamaReader)
-"""An event goes to the first reader that accepts it."""
+    answer = reply.answers[0]
+    answer.add(as_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")})
+    answer.reason = event.get("done_reason") or ("stop" if event["done"] else None)
+    if event["done"]:
+        reply.usage = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
 
 
 def delta_of(event: JSONObject) -> JSONObject:
@@ -230,11 +176,6 @@ def delta_of(event: JSONObject) -> JSONObject:
     choices = event.get("choices")
     choice = as_object(choices[0]) if isinstance(choices, list) and choices else {}
     return {} if choice.get("finish_reason") else as_object(choice.get("delta"))  # a finished stream is read to its end
-
-
-def _unwrap_response(event: JSONObject) -> JSONObject:
-    """The response in the last event of a Responses stream, or else the event itself."""
-    return as_object(event.get("response")) if event.get("type") in _LAST_RESPONSE_EVENTS else event
 
 
 def _split_content(content: object) -> tuple[str, str]:

@@ -16,11 +16,12 @@ from dataclasses import dataclass, field, replace
 from halo_forge.models.messages import ToolCall
 from halo_forge.models.remote.api_readers import (
     BROKEN_CALLS,
-    READERS,
     REPETITION,
     PartialAnswer,
     PartialReply,
     delta_of,
+    finish_message,
+    read_event,
 )
 from halo_forge.models.remote.failures import AnswerFailed, EmptyAnswer, one_line, reports_server_fault
 from halo_forge.models.remote.token_counts import read_timings, read_usage
@@ -94,25 +95,20 @@ class ReplyReader:
         self._is_chat = is_chat
         self._is_ollama = is_ollama
         self._received = PartialReply()
-        self._readers = [reader(self._received, max_tokens) for reader in READERS]
 
     def feed(self, event: JSONObject) -> None:
         if self._ends_here is not None and (delta := delta_of(event)):
             self._deltas.add(delta)
             self._timings = event.get("timings")
             self.is_done = self._ends_here(self._deltas.text, any(self._deltas.reasoning))
-        for reader in self._readers:
-            if reader.accepts(event):
-                reader.read(event)
-                return
-        self._received.add_envelope(event)  # a stream may end with an event that has only the counts
+        read_event(self._received, event, self._max_tokens)
 
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
         if self.is_done:
             return [self._early_stop_choice()]
-        for reader in self._readers:
-            reader.finish()
+        if self._received.message is not None:
+            finish_message(self._received, self._received.message)
         usage = read_usage(self._received.usage)
         answers = [answer for _, answer in sorted(self._received.answers.items())]
         if not answers and usage.completion:
