@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 
 from halo_forge.models.messages import ToolCall
 from halo_forge.models.remote.api_readers import (
@@ -68,40 +68,32 @@ class Choice:
     is_estimated: bool = False  # whether `usage` is our estimate, because the server sent no counts
 
 
+@dataclass(slots=True)
 class ReplyReader:
     """Parses the reply to a request for `count` answers of up to `max_tokens` tokens.
 
     It implements `halo_forge.models.remote.http.Reader`.
     """
 
-    def __init__(
-        self,
-        count: int,
-        max_tokens: int,
-        *,
-        is_chat: bool,
-        is_ollama: bool = False,
-        has_tools: bool = False,
-        ends_here: Callable[[list[str], bool], bool] | None = None,
-    ) -> None:
-        """`ends_here` gets the text pieces so far and whether there is reasoning. True ends the stream."""
-        self._ends_here = ends_here
-        self._deltas = PartialAnswer()  # the deltas so far, for `ends_here`
-        self._timings: object = None  # llama-server's counts so far
-        self.is_done = False
-        self._has_tools = has_tools
-        self._count = count
-        self._max_tokens = max_tokens
-        self._is_chat = is_chat
-        self._is_ollama = is_ollama
-        self._received = PartialReply()
+    count: int
+    max_tokens: int
+    _: KW_ONLY
+    is_chat: bool
+    is_ollama: bool = False
+    has_tools: bool = False
+    # gets the text pieces so far and whether there is reasoning. True ends the stream
+    ends_here: Callable[[list[str], bool], bool] | None = None
+    is_done: bool = False
+    _received: PartialReply = field(default_factory=PartialReply)
+    _deltas: PartialAnswer = field(default_factory=PartialAnswer)  # the deltas so far, for `ends_here`
+    _timings: object = None  # llama-server's counts so far
 
     def feed(self, event: JSONObject) -> None:
-        if self._ends_here is not None and (delta := delta_of(event)):
+        if self.ends_here is not None and (delta := delta_of(event)):
             self._deltas.add(delta)
             self._timings = event.get("timings")
-            self.is_done = self._ends_here(self._deltas.text, any(self._deltas.reasoning))
-        read_event(self._received, event, self._max_tokens)
+            self.is_done = self.ends_here(self._deltas.text, any(self._deltas.reasoning))
+        read_event(self._received, event, self.max_tokens)
 
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
@@ -112,15 +104,15 @@ class ReplyReader:
         usage = read_usage(self._received.usage)
         answers = [answer for _, answer in sorted(self._received.answers.items())]
         if not answers and usage.completion:
-            answers = [PartialAnswer() for _ in range(self._count)]  # Gemini sends no choices after only thinking
-        if len(answers) < self._count:
-            message = f"the reply has {len(answers)} of {self._count} answers" if answers else "the reply has no answer"
+            answers = [PartialAnswer() for _ in range(self.count)]  # Gemini sends no choices after only thinking
+        if len(answers) < self.count:
+            message = f"the reply has {len(answers)} of {self.count} answers" if answers else "the reply has no answer"
             raise AnswerFailed(message, may_be_refusal=not answers)
-        if self._is_ollama and answers[0].reason is None and answers[0].ends_in_loop(streamed=streamed):
+        if self.is_ollama and answers[0].reason is None and answers[0].ends_in_loop(streamed=streamed):
             answers[0].reason = REPETITION
         if streamed and not self._received.usage and any(answer.reason is None for answer in answers):
             raise AnswerFailed("the stream ended before the answer did")
-        return [self._build_choice(answer, usage) for answer in answers[: self._count]]
+        return [self._build_choice(answer, usage) for answer in answers[: self.count]]
 
     def _early_stop_choice(self) -> Choice:
         """The answer of a stream that was closed. Its tokens are estimated unless the server has counted them."""
@@ -148,14 +140,14 @@ class ReplyReader:
     def _build_choice(self, answer: PartialAnswer, usage: Usage) -> Choice:
         finish = _parse_finish_reason(answer.reason)
         token_ids = None if answer.token_ids is None else tuple(answer.token_ids)
-        if self._count > 1:  # the usage is that of all answers together
+        if self.count > 1:  # the usage is that of all answers together
             usage = replace(usage, completion=None if token_ids is None else len(token_ids), thinking=None)
         text, reasoning = "".join(answer.text), "".join(answer.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
         calls, broken_call = answer.calls.finish()
         if not answer.calls and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
             broken_call = UNPARSED_CALL  # the finish reason announces a call, but none arrived
-        if answer.reason is None and self._is_chat and not calls:
+        if answer.reason is None and self.is_chat and not calls:
             finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
 
         choice = Choice(
@@ -168,7 +160,7 @@ class ReplyReader:
             provider=_clean_name(self._received.provider),
             at_end_of_context=answer.reason in _END_OF_CONTEXT,
         )
-        if self._has_tools:
+        if self.has_tools:
             echo = answer.other_echo or answer.chat_echo.finish(text, reasoning)
             call_text = broken_call and answer.calls.as_text()
             choice = replace(
@@ -183,12 +175,12 @@ class ReplyReader:
         text, usage = choice.text, choice.usage
         hit_limit = choice.finish is FinishReason.LENGTH
         # A completion may end at once, or after a line break. A chat model always writes something.
-        should_have_text = self._is_chat and not hit_limit
+        should_have_text = self.is_chat and not hit_limit
         has_no_normal_end = not text and (usage.completion == 0 or choice.finish is FinishReason.UNKNOWN)
         has_generated = choice.reasoning or usage.completion or has_looped
         if (should_have_text or has_no_normal_end) and not has_generated:
             raise EmptyAnswer("the answer is empty, and no token was generated", may_be_refusal=True)
-        has_only_thought = choice.reasoning or usage.thinking or (hit_limit and self._is_chat and not text)
+        has_only_thought = choice.reasoning or usage.thinking or (hit_limit and self.is_chat and not text)
         if not has_only_thought:
             return choice
         thinking = f"{THINK.start}\n{choice.reasoning or ''}"  # the server may hide the reasoning
@@ -201,7 +193,7 @@ class ReplyReader:
         """
         if n_tokens is None:
             return FinishReason.UNKNOWN
-        if n_tokens >= self._max_tokens:
+        if n_tokens >= self.max_tokens:
             return FinishReason.LENGTH
         _, fence, rest = text.rpartition("```")
         has_open_code_block = fence and rest[:1].isalpha()  # the last fence is an opening one, such as ```python
