@@ -166,7 +166,7 @@ def _open_remote(request: EngineRequest) -> Engine:
     first, others = request.source.address, request.source.other_addresses
     assert first is not None
 
-    def open_one(address: Address) -> Engine:
+    def open_one(address: Address) -> OpenAIEngine:
         return OpenAIEngine(
             address,
             request.settings,

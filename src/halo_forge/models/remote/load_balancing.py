@@ -10,25 +10,17 @@ import logging
 import queue
 import threading
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 
 from halo_forge.errors import EngineError, ModelError, first_line
-from halo_forge.models.base import (
-    Capabilities,
-    Engine,
-    ServesWeights,
-    capabilities,
-    omitted_settings,
-    outage_s,
-    split_requests,
-)
-from halo_forge.models.fim import known_tokens
+from halo_forge.models.base import Capabilities, split_requests
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
-from halo_forge.models.prompt_style import PromptChoice, prompt_choice
+from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.remote.address import Address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.types import JSONObject, SampleKey
 
@@ -45,7 +37,7 @@ _MAX_PARALLEL_CONNECTS = 32  # servers that are connected to at the same time
 class LoadBalancer:
     """An `Engine` that distributes requests over several servers with the same model."""
 
-    def __init__(self, engines: Sequence[Engine]) -> None:
+    def __init__(self, engines: Sequence[OpenAIEngine]) -> None:
         """Take over the engines. Raises `ModelError` if their models or their kinds of server differ."""
         first = engines[0].info
         for other in (engine.info for engine in engines[1:]):
@@ -59,15 +51,15 @@ class LoadBalancer:
         self.info = replace(first, source=", ".join(engine.info.source for engine in engines))
 
     @property
-    def prompt_choice(self) -> PromptChoice | None:
-        return prompt_choice(self._engines[0])
+    def prompt_choice(self) -> PromptChoice:
+        return self._engines[0].prompt_choice
 
-    def known_tokens(self, texts: Sequence[str]) -> Collection[str] | None:
-        return known_tokens(self._engines[0], texts)
+    def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
+        return self._engines[0].known_tokens(texts)
 
     def fingerprint(self) -> JSONObject:
         """The first server's fingerprint. Raises `ModelError` if another server has other weights."""
-        first, *others = (server.fingerprint() if isinstance(server, ServesWeights) else {} for server in self._engines)
+        first, *others = (engine.fingerprint() for engine in self._engines)
         for engine, other in zip(self._engines[1:], others, strict=True):
             other.pop("path", None)  # each machine may keep the weights elsewhere
             if (comparison := compare_fingerprints(first, other)).match is Match.OTHER:
@@ -77,17 +69,17 @@ class LoadBalancer:
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:
-        return tuple(dict.fromkeys(name for engine in self._engines for name in omitted_settings(engine)))
+        return tuple(dict.fromkeys(name for engine in self._engines for name in engine.omitted_settings))
 
     @property
     def outage_s(self) -> float | None:
         """For how long all servers have been down; ``None`` while one works."""
-        outages = [seconds for engine in self._engines if (seconds := outage_s(engine)) is not None]
+        outages = [seconds for engine in self._engines if (seconds := engine.outage_s) is not None]
         return min(outages) if len(outages) == len(self._engines) else None
 
     @property
     def capabilities(self) -> Capabilities:
-        servers = [capabilities(engine) for engine in self._engines]
+        servers = [engine.capabilities for engine in self._engines]
         return replace(
             servers[0],
             lanes=sum(server.lanes for server in servers),
@@ -103,9 +95,9 @@ class LoadBalancer:
             engine.close()
 
 
-def open_load_balancer(open_one: Callable[[Address], Engine], addresses: Sequence[Address]) -> LoadBalancer:
+def open_load_balancer(open_one: Callable[[Address], OpenAIEngine], addresses: Sequence[Address]) -> LoadBalancer:
     """Open an engine for each address. Servers that do not answer are left out, unless none does."""
-    engines: list[Engine] = []
+    engines: list[OpenAIEngine] = []
     errors: list[ModelError] = []
     with ThreadPoolExecutor(min(_MAX_PARALLEL_CONNECTS, len(addresses))) as threads:
         for future in [threads.submit(open_one, address) for address in addresses]:
@@ -128,7 +120,7 @@ def open_load_balancer(open_one: Callable[[Address], Engine], addresses: Sequenc
 class _Dispatcher:
     """Distributes one iterable of requests over the servers, with a thread for each server."""
 
-    def __init__(self, engines: Sequence[Engine], requests: Iterable[Request], cancel: threading.Event) -> None:
+    def __init__(self, engines: Sequence[OpenAIEngine], requests: Iterable[Request], cancel: threading.Event) -> None:
         self._engines = engines
         self._requests = split_requests(requests, lambda: _SAMPLES_PER_REQUEST)
         self._stopped = _LinkedEvent(cancel)
@@ -168,7 +160,7 @@ class _Dispatcher:
         finally:
             self._stopped.set()
 
-    def _serve(self, engine: Engine) -> None:
+    def _serve(self, engine: OpenAIEngine) -> None:
         """Send requests to one server until none is left. Its last item in the queue is an exception or ``None``."""
         pending: dict[SampleKey, Request] = {}
         result: BaseException | None = None
@@ -190,7 +182,7 @@ class _Dispatcher:
             self._condition.notify_all()
         self._put(result)
 
-    def _generate_on(self, engine: Engine, pending: dict[SampleKey, Request]) -> None:
+    def _generate_on(self, engine: OpenAIEngine, pending: dict[SampleKey, Request]) -> None:
         for sample in engine.reply(self._assigned_requests(engine, pending), self._stopped):
             self._last_sample = time.monotonic()
             self._put(sample)
@@ -206,7 +198,7 @@ class _Dispatcher:
             pending.clear()
             self._condition.notify_all()
 
-    def _wait_for_request(self, engine: Engine) -> bool:
+    def _wait_for_request(self, engine: OpenAIEngine) -> bool:
         """Wait for an unassigned request, and return False if there will be none.
 
         This waits as long as other servers have pending samples, because those servers may fail.
@@ -224,7 +216,7 @@ class _Dispatcher:
                     self._condition.wait(_POLL_S)
         return False
 
-    def _take_request(self, engine: Engine) -> Request | None:
+    def _take_request(self, engine: OpenAIEngine) -> Request | None:
         """The next request for one server; `NOTHING_YET` or ``None`` if there is none. The caller holds the lock."""
         for index in reversed(range(len(self._unassigned))):
             if self._may_answer(engine, self._unassigned[index]):
@@ -236,13 +228,13 @@ class _Dispatcher:
             self._condition.notify_all()
         return None
 
-    def _may_answer(self, engine: Engine, request: Request) -> bool:
+    def _may_answer(self, engine: OpenAIEngine, request: Request) -> bool:
         """A conversation stays with the server that has its earlier turns in its cache, unless that server failed."""
         lane = request.prompt.lane  # the index of the prompt's conversation, if it is part of one
         home_engine = engine if lane is None else self._engines[lane % len(self._engines)]
         return home_engine is engine or home_engine not in self._healthy_engines
 
-    def _assigned_requests(self, engine: Engine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
+    def _assigned_requests(self, engine: OpenAIEngine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
         """Yield requests for one server, and record each of their samples as pending."""
         while True:
             with self._condition:
