@@ -127,7 +127,8 @@ class _Dispatcher:
         self._unassigned: list[Request] = []  # requeued after a failure, or waiting for a particular server
         self._healthy_engines = list(engines)  # the servers that have not failed
         self._is_finished = False
-        self._all_pending: dict[SampleKey, Request] = {}  # samples that any server is working on
+        # the samples that each server is working on
+        self._pending: dict[OpenAIEngine, dict[SampleKey, Request]] = {engine: {} for engine in engines}
         self._condition = threading.Condition()
         self._last_sample = time.monotonic()  # when any server last delivered a sample
         self._results: queue.Queue[Reply | BaseException | None] = queue.Queue(_QUEUE_SIZE)
@@ -162,19 +163,18 @@ class _Dispatcher:
 
     def _serve(self, engine: OpenAIEngine) -> None:
         """Send requests to one server until none is left. Its last item in the queue is an exception or ``None``."""
-        pending: dict[SampleKey, Request] = {}
         result: BaseException | None = None
         try:
             while self._wait_for_request(engine):
                 try:
-                    self._generate_on(engine, pending)
+                    self._generate_on(engine)
                 except EngineError:
                     # Drop this server if others answer. If none does, retry until the outage has lasted too long.
                     silent_s = time.monotonic() - self._last_sample
                     if not _ALL_SILENT_S < silent_s < _MAX_OUTAGE_S:
                         raise
                 finally:
-                    self._requeue(pending)
+                    self._requeue(engine)
         except BaseException as error:
             result = error
         with self._condition:
@@ -182,20 +182,18 @@ class _Dispatcher:
             self._condition.notify_all()
         self._put(result)
 
-    def _generate_on(self, engine: OpenAIEngine, pending: dict[SampleKey, Request]) -> None:
-        for sample in engine.reply(self._assigned_requests(engine, pending), self._stopped):
+    def _generate_on(self, engine: OpenAIEngine) -> None:
+        for sample in engine.reply(self._assigned_requests(engine), self._stopped):
             self._last_sample = time.monotonic()
             self._put(sample)
             with self._condition:
-                del pending[sample.key], self._all_pending[sample.key]
+                del self._pending[engine][sample.key]
                 self._condition.notify_all()
 
-    def _requeue(self, pending: dict[SampleKey, Request]) -> None:
+    def _requeue(self, engine: OpenAIEngine) -> None:
         with self._condition:
-            self._unassigned += pending.values()
-            for key in pending:
-                del self._all_pending[key]
-            pending.clear()
+            self._unassigned += self._pending[engine].values()
+            self._pending[engine].clear()
             self._condition.notify_all()
 
     def _wait_for_request(self, engine: OpenAIEngine) -> bool:
@@ -209,7 +207,7 @@ class _Dispatcher:
                     self._unassigned.append(request)  # put it back; `_assigned_requests` takes it from there
                     return True
                 # All servers stop together, because a conversation's next request may be for any of them.
-                self._is_finished = not (self._unassigned or self._all_pending)
+                self._is_finished = not (self._unassigned or any(self._pending.values()))
                 if self._is_finished:
                     self._condition.notify_all()
                 else:
@@ -234,7 +232,7 @@ class _Dispatcher:
         home_engine = engine if lane is None else self._engines[lane % len(self._engines)]
         return home_engine is engine or home_engine not in self._healthy_engines
 
-    def _assigned_requests(self, engine: OpenAIEngine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
+    def _assigned_requests(self, engine: OpenAIEngine) -> Iterator[Request]:
         """Yield requests for one server, and record each of their samples as pending."""
         while True:
             with self._condition:
@@ -242,8 +240,7 @@ class _Dispatcher:
                 if request is None:
                     return
                 for index in request.indices:
-                    single = Request(request.prompt, index, 1)
-                    pending[request.prompt.id, index] = self._all_pending[request.prompt.id, index] = single
+                    self._pending[engine][request.prompt.id, index] = Request(request.prompt, index, 1)
             yield request
 
     def _put(self, item: Reply | BaseException | None) -> None:
