@@ -37,7 +37,7 @@ from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.affinity import SlotAffinity
 from halo_forge.models.remote.fingerprint import take_fingerprint
 from halo_forge.models.remote.http import RetryPolicy, ServerClient
-from halo_forge.models.remote.prompts import ServedPrompts, find_prompts, known_tokens
+from halo_forge.models.remote.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.request_format import RequestFormat
 from halo_forge.models.remote.requesting import Requester
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
@@ -88,14 +88,12 @@ class OpenAIEngine:
             retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer_tokens)
             retry = replace(retry, max_outage_s=_FAILOVER_OUTAGE_S) if has_others else retry
 
-        async def find(client: ServerClient) -> tuple[ServedModel, ServedPrompts]:
+        async def find(client: ServerClient) -> tuple[ServedModel, PromptChoice]:
             served = await servers.find_served_model(client, address, style, dry_run=dry_run)
-            return served, await find_prompts(client, served, settings)
+            return await find_prompts(client, served, settings)
 
-        model, prompts = _ask_with_short_retries(address, key, find)
-        model = replace(model, template_defaults=prompts.template_defaults)
-        self._prompt_choice = prompts.choice
-        style = prompts.choice.style
+        model, self._prompt_choice = _ask_with_short_retries(address, key, find)
+        style = self._prompt_choice.style
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
         request_format = _initial_format(model, style, address, settings)

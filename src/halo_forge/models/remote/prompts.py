@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 
 from halo_forge.errors import ModelError
@@ -31,7 +31,7 @@ from halo_forge.models.prompt_style import (
 from halo_forge.models.remote.failures import RequestRejected
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, VLLM, ServedModel
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import PromptStyle
 
 _log = logging.getLogger(__name__)
 
@@ -42,34 +42,27 @@ _BUILT_IN_TEMPLATE = re.compile(r"^(?:RENDERER|PARSER) ", re.MULTILINE)  # a lin
 _CHAT_CAPABILITIES = ("tools", "thinking", "vision")  # among Ollama's capabilities
 
 
-@dataclass(frozen=True, slots=True)
-class ServedPrompts:
-    """How a server's model is prompted."""
-
-    choice: PromptChoice
-    # template variables that requests must set, because the server overrides their defaults
-    template_defaults: JSONObject = field(default_factory=dict)
-
-
-async def find_prompts(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> ServedPrompts:
-    """Choose the prompts for a server's model. No text is generated."""
+async def find_prompts(
+    client: ServerClient, model: ServedModel, settings: SamplingSettings
+) -> tuple[ServedModel, PromptChoice]:
+    """The model with its `template_defaults`, and the prompts chosen for it. No text is generated."""
     if model.kind is LLAMACPP and model.template is not None:
         return await _llama_server_prompts(client, model, model.template, settings)
     if model.kind is OLLAMA and model.has_ollama_api:
-        return ServedPrompts(await _ollama_choice(client, model, settings))
+        return model, await _ollama_choice(client, model, settings)
     by_template = await _vllm_choice(client, model) if model.kind is VLLM else ASSUMED_CHAT
     if by_template.style is PromptStyle.COMPLETION and settings.prompt_style is PromptStyle.CHAT:
         by_template = ASSUMED_CHAT  # the server will refuse the first request with its own message
-    return ServedPrompts(replace(choose(settings, by_template), thinking=settings.thinking))
+    return model, replace(choose(settings, by_template), thinking=settings.thinking)
 
 
 async def _llama_server_prompts(
     client: ServerClient, model: ServedModel, template: ChatTemplate, settings: SamplingSettings
-) -> ServedPrompts:
+) -> tuple[ServedModel, PromptChoice]:
     by_template = ASSUMED_CHAT if model.file is None else WITH_TEMPLATE
     choice = choose(settings, by_template, partial(_choice_by_file, model, template, by_template))
     if choice.style is not PromptStyle.CHAT:
-        return ServedPrompts(choice)
+        return model, choice
 
     # llama.cpp switches thinking on by default, so requests switch it off if the template's own default is off. If the
     # server has it off, its owner has chosen that, and it stays off.
@@ -93,7 +86,7 @@ async def _llama_server_prompts(
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None and (difference := template.difference(reference, prompt)) is not None:
         _log.warning(RENDERING_WARNING, f"the server at {client.base}", difference)
-    return ServedPrompts(replace(choice, thinking=thinking), defaults)
+    return replace(model, template_defaults=defaults), replace(choice, thinking=thinking)
 
 
 def _choice_by_file(model: ServedModel, template: ChatTemplate, default: PromptChoice) -> PromptChoice:

@@ -110,4 +110,5 @@ class ServedModel:
     weights_path: str | None = None  # the directory or hub id from which vLLM has loaded the model
     root: str | None = None  # the base URL of the server's native API, if llama-swap is in front of it
     facts: Mapping[str, object] = field(default_factory=dict)  # parameter count, vocabulary and size, for `fingerprint`
-    template_defaults: Mapping[str, object] = field(default_factory=dict)  # see `prompts.ServedPrompts`
+    # template variables that requests must set, because the server overrides their defaults
+    template_defaults: Mapping[str, object] = field(default_factory=dict)
