@@ -33,13 +33,13 @@ class ChatTemplate:
     """A Jinja chat template. It is third-party code, so it runs in Jinja's sandbox, and may fail in any way."""
 
     def __init__(self, source: str, *, bos_token: str = "", eos_token: str = "") -> None:
-        self._source = source
+        self.source = source
         self._tokens = {"bos_token": bos_token, "eos_token": eos_token}
 
     @property
     def fixed_date(self) -> JSONObject:
         """The variable that keeps a template's hard-coded date (Llama 3.1), which llama.cpp would set to today."""
-        match = None if "strftime_now" in self._source else _HARD_CODED_DATE.search(self._source)
+        match = None if "strftime_now" in self.source else _HARD_CODED_DATE.search(self.source)
         return {} if match is None else {"date_string": match[1]}
 
     def question(self, variables: JSONObject) -> str | None:
@@ -91,7 +91,7 @@ class ChatTemplate:
         )
         environment.filters["tojson"] = lambda value, **options: json.dumps(value, **{"ensure_ascii": False} | options)
         environment.globals |= {"raise_exception": _refuse, "strftime_now": lambda form: datetime.now().strftime(form)}
-        return environment.from_string(self._source)
+        return environment.from_string(self.source)
 
 
 def _refuse(message: str) -> NoReturn:

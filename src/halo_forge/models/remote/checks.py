@@ -123,7 +123,7 @@ class AnswerChecks:
         is_hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _THINK_TAG_TOKENS
         self._obeys_thinking = is_hidden or _has_thought(choice)
         # A cut-off answer may be all thinking without a tag, if a chat template that we cannot see has opened it.
-        if choice.finish in _COMPLETE_FINISHES or self._model.chat_template is not None:
+        if choice.finish in _COMPLETE_FINISHES or self._model.template is not None:
             self._answers_without_thinking += 1
         error = self.missing_thinking_error
         if error is not None and self._answers_without_thinking >= _MAX_WITHOUT_THINKING:

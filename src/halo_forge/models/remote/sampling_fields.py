@@ -125,7 +125,7 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
 
 
 def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
-    if model.chat_template is not None and "reasoning_effort" not in model.chat_template:
+    if model.template is not None and "reasoning_effort" not in model.template.source:
         raise ModelError(f"the chat template of {model.name} has no reasoning effort; leave out --reasoning-effort")
     if api is Api.MESSAGES and not model.kind.renders_template:
         return {"output_config": {"effort": effort}}

@@ -100,12 +100,11 @@ class ServedModel:
     answers_any_name: bool = False  # whether the server ignores the requested name and uses its loaded model
     answered_as: str | None = None  # the model that answers, if the server does not list `name`
     has_ollama_api: bool = False  # false behind a proxy that passes on only ``/v1``
-    chat_template: str | None = None  # if the server shows it
     is_anthropic: bool = False  # whether the server is Anthropic's own
     ollama_version: tuple[int, ...] | None = None
     is_openrouter: bool = False
     slots: int | None = None  # how many conversations the server keeps in its cache, if it says so
-    template: ChatTemplate | None = None  # `chat_template`, with the special tokens that it may print
+    template: ChatTemplate | None = None  # if the server shows it
     file: Path | None = None  # the GGUF file of a llama-server on this machine
     weights_path: str | None = None  # the directory or hub id from which vLLM has loaded the model
     root: str | None = None  # the base URL of the server's native API, if llama-swap is in front of it

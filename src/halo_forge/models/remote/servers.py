@@ -207,7 +207,6 @@ async def _from_card(client: ServerClient, card: Mapping[str, Any], cards: Seque
         answers_any_name=owner in _OWNERS_IGNORING_NAME,
         has_ollama_api=version is not None,
         ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
-        chat_template=template if isinstance(template, str) else None,
         is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
         is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),
         slots=count_in(props, "total_slots") or None,
