@@ -18,7 +18,7 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import aclosing, closing
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -51,7 +51,7 @@ _GREEDY_TEMPERATURE = 1e-5
 _BASE_TIMEOUT_S = 300.0  # a request times out after this many seconds without data …
 _TIMEOUT_PER_TOKEN_S = 0.2  # … plus this many for each token, since a server may not stream them
 _FAILOVER_OUTAGE_S = 30.0  # give up on a server after this long an outage, if others can take over
-_STARTUP_OUTAGE_S, _STARTUP_ATTEMPTS = 2.0, 3  # the retry limits for the first queries to a server
+_STARTUP_RETRIES = RetryPolicy(timeout_s=30.0, max_outage_s=2.0, max_attempts=3)  # for the first queries to a server
 # If this many problems in a row get no answer, the server is at fault and not the prompts. Failures arrive sooner than
 # answers, so this many rounds of concurrent requests have to fail too.
 _MAX_FAILED_PROBLEMS, _MAX_FAILED_ROUNDS = 10, 3
@@ -137,7 +137,7 @@ class OpenAIEngine:
 
     def close(self) -> None:
         if not self._loop.loop.is_closed():
-            self._loop.close(self._client.close())
+            self._loop.close(self._client.aclose())
 
     @property
     def prompt_choice(self) -> PromptChoice:
@@ -253,13 +253,8 @@ def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[Se
     """Call `ask` with a client that retries briefly: a starting server gets time, and a dead one is reported soon."""
 
     async def ask_and_close() -> T:
-        client = ServerClient(
-            address, key, RetryPolicy(timeout_s=30.0, max_outage_s=_STARTUP_OUTAGE_S, max_attempts=_STARTUP_ATTEMPTS)
-        )
-        try:
+        async with aclosing(ServerClient(address, key, _STARTUP_RETRIES)) as client:
             return await ask(client)
-        finally:
-            await client.close()
 
     with closing(EventLoopThread()) as loop:
         return loop.start(ask_and_close()).result()

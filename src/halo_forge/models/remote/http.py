@@ -215,7 +215,7 @@ class ServerClient:
                 raise
             return {}
 
-    async def close(self) -> None:
+    async def aclose(self) -> None:
         while self._idle_clients:
             await self._idle_clients.pop().aclose()
 
