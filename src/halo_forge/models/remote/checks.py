@@ -32,11 +32,11 @@ class AnswerChecks:
     def __init__(self, model: ServedModel, settings: SamplingSettings, base: str) -> None:
         self.context = model.context  # some servers report the context length only later
         self.switch_refusal: str | None = None  # the server's message, if it refused the field `thinking`
+        self.obeys_thinking = False  # whether the server is known to obey the thinking setting
         self._model = model
         self._settings = settings
         self._base = base
         self._logged: set[Anomaly] = set()
-        self._obeys_thinking = False
         self._answers_without_thinking = 0
         if model.answered_as is not None:
             self._is_other_model(model.answered_as)  # called for its warning
@@ -44,15 +44,11 @@ class AnswerChecks:
     @property
     def missing_thinking_error(self) -> ModelError | None:
         """The error to raise if thinking was requested but no answer so far contains any; otherwise ``None``."""
-        if self._obeys_thinking or not self._answers_without_thinking:
+        if self.obeys_thinking or not self._answers_without_thinking:
             return None
         return self._ignored_option_error(
             "--thinking on" if self._settings.thinking else "--reasoning-effort", "does not think"
         )
-
-    def assume_obeys_thinking(self) -> None:
-        """Assume that the server obeys the thinking setting, even if its answers show no thinking."""
-        self._obeys_thinking = True
 
     def model_of(self, choice: Choice) -> str | None:
         """The name of the model that wrote an answer, as far as the server reveals it."""
@@ -106,9 +102,9 @@ class AnswerChecks:
         if self._settings.thinking is not False:
             return False
         has_thought = _has_thought(choice)
-        if has_thought and not self._obeys_thinking:
+        if has_thought and not self.obeys_thinking:
             raise self._ignored_option_error("--thinking off", "still thinks")
-        self._obeys_thinking = self._obeys_thinking or choice.finish in _COMPLETE_FINISHES
+        self.obeys_thinking = self.obeys_thinking or choice.finish in _COMPLETE_FINISHES
         return has_thought
 
     def _check_requested_thinking(self, choice: Choice) -> None:
@@ -117,11 +113,11 @@ class AnswerChecks:
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
         has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
         expects_thinking = has_effort if settings.thinking is None else settings.thinking
-        if not expects_thinking or self._obeys_thinking:
+        if not expects_thinking or self.obeys_thinking:
             return
         # More tokens than the text has bytes: the server hides the thinking.
         is_hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _THINK_TAG_TOKENS
-        self._obeys_thinking = is_hidden or _has_thought(choice)
+        self.obeys_thinking = is_hidden or _has_thought(choice)
         # A cut-off answer may be all thinking without a tag, if a chat template that we cannot see has opened it.
         if choice.finish in _COMPLETE_FINISHES or self._model.template is not None:
             self._answers_without_thinking += 1

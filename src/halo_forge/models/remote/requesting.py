@@ -327,7 +327,7 @@ class Requester:
         self._accepted_echo_fields |= fmt.echo.sent_fields(prompt)
         self._throttle.note_answer()
         if fmt.thinking_field is not ThinkingField.PLAIN and "thinking" not in fmt.dropped:
-            self.checks.assume_obeys_thinking()  # the server asked for this format, and Anthropic hides the thinking
+            self.checks.obeys_thinking = True  # the server asked for this format, and Anthropic hides the thinking
         # Token ids give the length of each sample, so later requests may ask for several.
         has_lengths = fmt.model.kind.returns_token_ids and choice.token_ids is not None
         if has_lengths and fmt.max_samples == 1 and self.format is fmt and "seed" in fmt.names:
