@@ -8,8 +8,10 @@ from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
 from typing import Protocol
 
-from halo_forge.models.base import Engine, Sampler, SamplingSettings
+from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities
 from halo_forge.models.messages import Reply
+from halo_forge.solvers.episodes.parallel import ParallelEpisodes, Play
+from halo_forge.solvers.episodes.watching import CacheWatch
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces, Workspaces
 from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, Prices
@@ -70,6 +72,13 @@ class SolverSession:
     on_step: Callable[[Reply], None]
     cancel: threading.Event
     on_episode: Callable[[EpisodeProgress], None] = lambda progress: None
+
+    def episodes(self, engine: Engine, play: Play, stop: threading.Event | None = None) -> Sampler:
+        """The source of samples for a solver that plays episodes. If tokens cost money, the prompt cache is watched."""
+        is_paid = self.has_prices or capabilities(engine).is_hosted
+        on_reply = CacheWatch(self.on_step) if is_paid else self.on_step
+        is_new_run = not (self.store.judged_keys or self.store.waiting_keys)
+        return ParallelEpisodes(engine, play, self.lanes, on_reply, is_new_run=is_new_run, stop=stop)
 
 
 class Solver(Protocol):

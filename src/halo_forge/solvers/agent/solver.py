@@ -15,8 +15,6 @@ from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.agent.replies import step_from_reply
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
-from halo_forge.solvers.episodes.parallel import ParallelEpisodes
-from halo_forge.solvers.episodes.watching import with_cache_watch
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.store.steps import StepLog
 from halo_forge.types import FinishReason
@@ -57,12 +55,10 @@ class AgentSolver:
                 config = check_conversation(engine, config, session.cancel)
             context = probe.check_context(engine, session.cancel)
 
-            on_reply = with_cache_watch(engine, session.on_step, has_prices=session.has_prices)
             store = session.store
-            is_new_run = not (store.judged_keys or store.waiting_keys)
             log = stack.enter_context(contextlib.closing(StepLog(store.files.steps, store.has_answer)))
             agent = Agent(config, self.agent, engine.settings, workspaces, log, context, session.on_episode)
-            yield ParallelEpisodes(engine, agent.play, session.lanes, on_reply, is_new_run=is_new_run)
+            yield session.episodes(engine, agent.play)
 
     @property
     def _has_tools(self) -> bool:

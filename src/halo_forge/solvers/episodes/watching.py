@@ -6,7 +6,6 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import Engine, capabilities
 from halo_forge.models.messages import Reply
 from halo_forge.types import Sample, SampleKey
 
@@ -38,12 +37,6 @@ def stop_if_all_refused(samples: Iterable[Sample], first: Collection[SampleKey])
                     f"each of the first {len(first)} episodes was refused ({sample.refusal}); fix the server or the "
                     "chat template, and run the same command again"
                 )
-
-
-def with_cache_watch(engine: Engine, on_reply: Callable[[Reply], None], *, has_prices: bool) -> Callable[[Reply], None]:
-    """Wrap `on_reply` in a `CacheWatch` if tokens cost money."""
-    is_paid = has_prices or capabilities(engine).is_hosted
-    return CacheWatch(on_reply) if is_paid else on_reply
 
 
 class CacheWatch:

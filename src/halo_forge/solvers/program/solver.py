@@ -15,9 +15,8 @@ from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.episodes import probe
-from halo_forge.solvers.episodes.parallel import Ask, ParallelEpisodes
+from halo_forge.solvers.episodes.parallel import Ask
 from halo_forge.solvers.episodes.recording import sample_of, step_seed
-from halo_forge.solvers.episodes.watching import with_cache_watch
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.solvers.naming import name_hint
 from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
@@ -80,13 +79,10 @@ class ProgramSolver:
         # A lane is the cache slot of a parallel episode. Side requests (titles, summaries) get slots of their own if
         # there are enough, so that they don't evict the main conversations.
         side_offset = lanes if 2 * lanes <= slots else 0
-        store = session.store
-        is_new_run = not (store.judged_keys or store.waiting_keys)
-        on_reply = with_cache_watch(engine, session.on_step, has_prices=session.has_prices)
         # Steps are stored only for live viewers. A program can't be resumed, so an unfinished episode starts again.
-        with contextlib.closing(StepLog(store.files.steps, is_finished=lambda key: True)) as log:
+        with contextlib.closing(StepLog(session.store.files.steps, is_finished=lambda key: True)) as log:
             player = _Player(launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode)
-            yield ParallelEpisodes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
+            yield session.episodes(engine, player.play, player.stop)
 
     def _check_server(self, engine: Engine, first_request: Incoming, cancel: threading.Event) -> TurnRules:
         """Raise `ModelError` unless the engine accepts the program's tools. Returns its rules for message order."""
