@@ -224,11 +224,11 @@ class EpisodeController:
 
     def _inferred_ending(self) -> Ending | None:
         """The ending that the requests so far imply, if no further one comes."""
-        last = self.transcript.last_main_step
+        last = self.transcript.main.last_step
         if self._is_context_full:
             return Ending.CONTEXT_FULL
         # The last reply may or may not have submitted the work if it has a call, or if the program uses no tools.
-        if last is None or last.calls or not self.transcript.has_tools:
+        if last is None or last.calls or not self.transcript.main.has_tools:
             return None
         return Ending.FORMAT_ERRORS if last.is_cut else Ending.FINISHED
 
@@ -243,7 +243,7 @@ class EpisodeController:
 
     def _was_given_up(self, turn: ProgramTurn, result: Execution) -> bool:
         """Whether the program needed the reply to a request that was open at its exit."""
-        is_still_main = bool(turn.sent.tools) == self.transcript.has_tools  # false once a request with tools took over
+        is_still_main = bool(turn.sent.tools) == self.transcript.main.has_tools  # until a request with tools takes over
         if not (turn.is_expected and is_still_main):
             return False
         # A program may ask several times at once, and need only the first replies.

@@ -27,6 +27,10 @@ class MainConversation:
         self._expected_steps: set[int] = set()  # steps whose replies the next main request should contain
 
     @property
+    def has_tools(self) -> bool:
+        return bool(self.first.tools)
+
+    @property
     def last_step(self) -> Step | None:
         """The latest step of the main conversation."""
         return next((step for step in reversed(self._steps) if step.aside is None), None)
@@ -35,6 +39,16 @@ class MainConversation:
     def is_running_a_call(self) -> bool:
         """Whether a call of its latest step has no result yet."""
         return (last := self.last_step) is not None and any(call.output is None for call in last.calls)
+
+    @property
+    def needs_reply(self) -> bool:
+        """Whether none of its commands is running, and the model has not ended it either."""
+        last = self.last_step
+        if last is None or not self.has_tools:
+            return True
+        if last.calls:
+            return not self.is_running_a_call
+        return last.is_cut or last.is_dropped  # any other reply without a call has ended the conversation
 
     def add_reply(self, number: int) -> None:
         """Note that the step with this number belongs to the main conversation, and has tool calls."""
@@ -52,21 +66,21 @@ class MainConversation:
         request_text = text_of(incoming.messages, "user", "assistant")
         later_steps = range(max(self._expected_steps) + 1, len(self._steps))
         quoted_steps = [number for number in later_steps if _is_quoted(self._steps[number], request_text)]
-        if self.first.tools:
+        if self.has_tools:
             return quoted_steps
         # Without tools, every reply is quoted, and a program may just have dropped the oldest ones.
         return [number for number in quoted_steps if self._steps[number].aside is not None]
 
     def is_continued_by(self, incoming: Incoming, contained_steps: Sequence[int]) -> bool:
         """Whether a request without a summary continues the main conversation. See also `add_request`."""
-        if bool(incoming.tools) != bool(self.first.tools):
+        if bool(incoming.tools) != self.has_tools:
             return False
         if contained_steps:  # it belongs to the same conversation as the last reply that it contains
             return self._steps[contained_steps[-1]].aside is not SideStepKind.SIDE
         if self._is_subagent_task(incoming):
             return False
         # Does it open as the first request did? Without tools, a program may send each question on its own.
-        roles = ("system", "user") if self.first.tools else ("system",)
+        roles = ("system", "user") if self.has_tools else ("system",)
         if text_of(incoming.messages, *roles).startswith(text_of(self.first.messages, *roles)):
             return True
         return self._has_all_tools(incoming) and self._restarts_conversation(incoming)
@@ -80,7 +94,7 @@ class MainConversation:
         if (last := self.last_step) is not None and last.is_cut and not self._expected_steps:
             return True
         has_task = bool(self._task) and self._task in text_of(incoming.messages, "system", "user")
-        return bool(self.first.tools) and has_task and not self.is_running_a_call
+        return self.has_tools and has_task and not self.is_running_a_call
 
     def _is_subagent_task(self, incoming: Incoming) -> bool:
         """Whether this looks like a subagent's task: the last message quotes an argument of a call of the model."""

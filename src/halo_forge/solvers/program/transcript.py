@@ -29,6 +29,7 @@ _REPEAT_PREVIEW_CHARACTERS = 200  # how much `Step.told` shows of a message that
 _MAX_ARGUMENT_DEPTH = 32  # the program must be able to send the call back in its next request
 _USABLE_ID = re.compile(r"[\w.:-]{1,64}")
 _MAX_STOPS, _MAX_STOP_CHARACTERS = 4, 100
+_NO_REQUEST = Incoming(messages=())  # stands for the first request until that has come
 _INSERTED_REPLY_NOTE = "[the program has written this as a reply of the model]"
 _CHANGED_RESULT_NOTE = "[the program has changed or added the result of a call]"
 
@@ -60,27 +61,18 @@ class Transcript:
     def __init__(self, settings: ProgramSettings, rules: TurnRules, task: str) -> None:
         self.steps: list[Step] = []
         self.stored_bytes = 0  # about how much memory the stored requests take
+        self.main = MainConversation(_NO_REQUEST, task, self.steps)
         self._settings = settings
         self._rules = rules
         self._task = task
-        self._main: MainConversation | None = None
         self._writer = RequestWriter()
         self._echoes = EchoStore()
         self._call_steps: dict[str, int] = {}  # the number of a step, by the id of each of its calls
         self._text_steps: dict[str, int] = {}  # the same for a step without calls, by its text
         self._first_changed = 0  # the lowest step number changed since `take_changes`
 
-    @property
-    def last_main_step(self) -> Step | None:
-        return None if self._main is None else self._main.last_step
-
-    @property
-    def has_tools(self) -> bool:
-        """Whether the main conversation offers tools."""
-        return self._main is not None and bool(self._main.first.tools)
-
     def episode(self) -> Episode:
-        tools = [] if self._main is None else [tool.as_dict() for tool in self._main.first.tools]
+        tools = [tool.as_dict() for tool in self.main.first.tools]
         return Episode(AgentFormat.TOOLS, self._system, self._task, tuple(self.steps), tools=tools)
 
     def take_changes(self) -> range:
@@ -94,12 +86,12 @@ class Transcript:
         for message in incoming.messages:
             if message.tool_call_id in self._call_steps:
                 self._add_result(self._call_steps[message.tool_call_id], message)
-        is_first_with_tools = bool(incoming.tools) and not self.has_tools  # it restarts the main conversation
-        is_opening = self._main is None or is_first_with_tools
+        is_first_with_tools = bool(incoming.tools) and not self.main.has_tools  # it restarts the main conversation
+        is_opening = self.main.first is _NO_REQUEST or is_first_with_tools
         if is_opening:
             self._start(incoming)
         is_main = is_opening or self._continues_main(incoming)
-        is_expected = is_main and self._needs_reply()
+        is_expected = is_main and self.main.needs_reply
         messages, digest = self._echoes.restored(self._rules.applied_to(incoming.messages), incoming.tools)
         # Stop sequences belong to a program's format, and could cut a tool call.
         stops = () if incoming.tools else incoming.stop[:_MAX_STOPS]
@@ -109,11 +101,10 @@ class Transcript:
 
     def add(self, turn: ProgramTurn, reply: Reply, seconds: float) -> Step:
         """Record the reply to a request. Returns its step, whose calls have ids that are unique in the episode."""
-        assert self._main is not None
         number = len(self.steps)
-        is_main = turn.is_main and bool(turn.sent.tools) == self.has_tools  # the main one may have restarted since
+        is_main = turn.is_main and bool(turn.sent.tools) == self.main.has_tools  # the main one may have restarted since
         request = self._store_request(turn, reply.seed)
-        is_first_main_step = is_main and turn.is_opening and self.last_main_step is None
+        is_first_main_step = is_main and turn.is_opening and self.main.last_step is None
         told = self._added_text(turn.sent, request, is_opening=is_first_main_step)
         aside = None if is_main else SideStepKind.SIDE
         step = replace(plain_step(reply), duration_s=round(seconds, 3), aside=aside, told=told, request=request)
@@ -126,7 +117,7 @@ class Transcript:
         else:
             step = replace(step, calls=tuple(self._register_call(call, number) for call in reply.tool_calls))
         if step.calls and is_main:
-            self._main.add_reply(number)
+            self.main.add_reply(number)
         elif not step.calls:
             self._text_steps[step.text.strip()] = number
         self._echoes.add(step, turn.digest)
@@ -135,7 +126,7 @@ class Transcript:
 
     @property
     def _system(self) -> str:
-        return "" if self._main is None else text_of(self._main.first.messages, "system")[:_MAX_CHARACTERS]
+        return text_of(self.main.first.messages, "system")[:_MAX_CHARACTERS]
 
     def _start(self, incoming: Incoming) -> None:
         """Start the main conversation. Earlier requests had no tools, such as one that asks for a title."""
@@ -144,29 +135,18 @@ class Transcript:
             if number == 0:  # add what `_added_text` has left out, since `Episode` will have the new opening instead
                 told = "\n\n".join(filter(None, (self._system, step.told or self._task)))
             self._replace_step(number, replace(step, aside=SideStepKind.SIDE, told=told))
-        self._main = MainConversation(incoming, self._task, self.steps)
+        self.main = MainConversation(incoming, self._task, self.steps)
 
     def _continues_main(self, incoming: Incoming) -> bool:
         """Whether a request continues the main conversation. Steps that it quotes as summaries are marked as such."""
-        assert self._main is not None
         contained_steps = [number for number in map(self._step_number_of, incoming.messages) if number is not None]
-        summaries = self._main.summaries_in(incoming, contained_steps)
+        summaries = self.main.summaries_in(incoming, contained_steps)
         for number in summaries:
             self._replace_step(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
-        is_main = bool(summaries) or self._main.is_continued_by(incoming, contained_steps)
+        is_main = bool(summaries) or self.main.is_continued_by(incoming, contained_steps)
         if is_main:
-            self._main.add_request(contained_steps)
+            self.main.add_request(contained_steps)
         return is_main
-
-    def _needs_reply(self) -> bool:
-        """Whether no command of the main conversation is running, and the model has not ended it either."""
-        assert self._main is not None
-        last = self._main.last_step
-        if last is None or not self.has_tools:
-            return True
-        if last.calls:
-            return not self._main.is_running_a_call
-        return last.is_cut or last.is_dropped  # any other reply without a call has ended the conversation
 
     def _step_number_of(self, message: Message) -> int | None:
         """The number of the step whose reply this message repeats, if any."""
