@@ -15,7 +15,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 
-from halo_forge.models.base import Engine, GenerationRequest, ModelInfo
+from halo_forge.models.base import Engine, GenerationRequest, ModelInfo, split_requests
 from halo_forge.models.messages import Reply, Request
 from halo_forge.solvers.episodes.request_queue import POLL_S, RequestQueue
 from halo_forge.solvers.episodes.watching import FIRST_EPISODES, stop_if_all_refused
@@ -25,7 +25,6 @@ Ask = Callable[[Request], Reply]
 Play = Callable[[Ask, Problem, int, int], Sample]
 """Plays one episode, given a way to ask the model, the problem, the sample's index and the lane."""
 
-_PendingEpisode = tuple[Problem, int]  # the problem and the sample's index
 _ENGINE_JOIN_TIMEOUT_S = 2.0  # how long to wait for the engine's thread after the last episode
 
 
@@ -51,25 +50,27 @@ class ParallelEpisodes:
         return self.engine.info
 
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
-        episodes = _episodes_of(requests)
+        episodes = split_requests(requests, lambda: 1)
         # A new run is stopped early if the server refuses all of its first episodes.
         first_episodes = list(itertools.islice(episodes, FIRST_EPISODES if self.is_new_run else 0))
         with closing(self._play_all(itertools.chain(first_episodes, episodes), cancel)) as samples:
-            yield from stop_if_all_refused(samples, [(problem.id, index) for problem, index in first_episodes])
+            yield from stop_if_all_refused(samples, [(first.problem.id, first.first_index) for first in first_episodes])
 
-    def _play_all(self, episodes: Iterator[_PendingEpisode], cancel: threading.Event) -> Generator[Sample, None, None]:
+    def _play_all(
+        self, requests: Iterator[GenerationRequest], cancel: threading.Event
+    ) -> Generator[Sample, None, None]:
         stop = self.stop or threading.Event()
         request_queue = RequestQueue(self.engine, stop, self.on_reply)
-        episodes_lock = threading.Lock()
+        requests_lock = threading.Lock()
         results: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 
         def play(lane: int) -> None:
             while not stop.is_set():
-                with episodes_lock:
-                    episode = next(episodes, None)
-                if episode is None:
+                with requests_lock:
+                    request = next(requests, None)
+                if request is None:
                     return
-                results.put(self.play(request_queue.ask, *episode, lane))
+                results.put(self.play(request_queue.ask, request.problem, request.first_index, lane))
 
         engine_thread = _start_thread(request_queue.serve, results.put)
         workers = [_start_thread(partial(play, lane), results.put) for lane in range(self.count)]
@@ -94,12 +95,6 @@ class ParallelEpisodes:
 
     def close(self) -> None:
         """Do nothing: the caller closes the engine."""
-
-
-def _episodes_of(requests: Iterable[GenerationRequest]) -> Iterator[_PendingEpisode]:
-    for request in requests:
-        for offset in range(request.count):
-            yield request.problem, request.first_index + offset
 
 
 def _start_thread(work: Callable[[], None], report: Callable[[BaseException | None], None]) -> threading.Thread:
