@@ -71,18 +71,12 @@ def _forward(client: socket.socket, address: str) -> None:
 
 
 def _copy(source: socket.socket, target: socket.socket) -> None:
-    while chunk := _receive(source):
-        with suppress(OSError):  # keep draining a refused request, so that its client can read the error
-            target.sendall(chunk)
+    with suppress(OSError):  # a broken connection ends like a closed one
+        while chunk := source.recv(_CHUNK_BYTES):
+            with suppress(OSError):  # keep draining a refused request, so that its client can read the error
+                target.sendall(chunk)
     with suppress(OSError):
         target.shutdown(socket.SHUT_WR)
-
-
-def _receive(source: socket.socket) -> bytes:
-    try:
-        return source.recv(_CHUNK_BYTES)
-    except OSError:
-        return b""
 
 
 if __name__ == "__main__":
