@@ -11,7 +11,6 @@ A fingerprint consists of the following, as far as the server provides them:
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
@@ -96,19 +95,16 @@ def compare_fingerprints(before: JSONObject, now: JSONObject) -> Finding:
 
 
 def _mean_difference(before: _Logprobs, now: _Logprobs) -> float:
-    differences = list(_differences(before, now))
-    return sum(differences) / len(differences) if differences else 0.0
-
-
-def _differences(before: _Logprobs, now: _Logprobs) -> Iterator[float]:
-    """The difference for each likely candidate, up to the token at which the two texts diverge."""
+    """The mean difference of the likely candidates, up to the token at which the two texts diverge."""
+    differences = []
     for old, new in zip(before, now, strict=False):
         for token in old.keys() | new.keys():
             if max(old.get(token, _MIN_LOGPROB), new.get(token, _MIN_LOGPROB)) > _MIN_LOGPROB:
                 # A candidate that is not listed is at most as likely as the last one that is.
-                yield abs(old.get(token, min(old.values())) - new.get(token, min(new.values())))
+                differences.append(abs(old.get(token, min(old.values())) - new.get(token, min(new.values()))))
         if max(old, key=old.__getitem__) != max(new, key=new.__getitem__):
-            return
+            break
+    return sum(differences) / len(differences) if differences else 0.0
 
 
 async def _test_logprobs(client: ServerClient, model: ServedModel) -> _Logprobs:
