@@ -10,7 +10,7 @@ A prompt gets a second slot only where waiting would cost much more than computi
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
@@ -29,7 +29,7 @@ class _SlotQueue:
     running: SampleKey | None = None  # the sample that the server is generating
 
 
-class SlotAffinity:
+class SlotAffinity(Iterator[Request]):
     """An iterator of requests for single samples. It yields `NOTHING_YET` while every sample waits for its slot.
 
     The caller has to pass each reply to `finished`.
@@ -42,9 +42,6 @@ class SlotAffinity:
         self._postponed: list[tuple[str, Request]] = []  # (prefix, request) while another slot has that prefix
         self._prompt_count = 0  # prompts taken from `requests` so far
         self._no_more_requests = False
-
-    def __iter__(self) -> SlotAffinity:
-        return self
 
     def __next__(self) -> Request:
         queue = self._idle_queue() or self._new_queue()
