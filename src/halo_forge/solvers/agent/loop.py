@@ -74,6 +74,7 @@ class _Player:
         self._problem = problem
         self._index = index
         self._lane = lane
+        self._seed = sample_seed(agent.settings.seed, problem, index)
         self._description = agent.workspaces.describe(problem) + name_hint(problem, agent.settings)
         self._episode = Episode(agent.config.format, system="", task="", steps=agent.log.earlier(problem, index))
         self._refusal: str | None = None
@@ -183,15 +184,12 @@ class _Player:
             self._problem.id,
             conversation(self._episode, with_echo=True),
             tools=tools,
-            seed=step_seed(self._seed(), len(self._episode.steps)),
+            seed=step_seed(self._seed, len(self._episode.steps)),
             sampling=self._problem.sampling,
             lane=self._lane,
             in_conversation=True,
         )
         return Request(prompt, self._index)
-
-    def _seed(self) -> int:
-        return sample_seed(self._agent.settings.seed, self._problem, self._index)
 
     def _run_last_step(self, shell: Shell) -> None:
         """Run the commands of the last step that have no output yet."""
@@ -226,7 +224,7 @@ class _Player:
     def sample(self, ending: Ending | None, answer: Answer) -> Sample:
         """The episode so far as a sample."""
         episode = replace(self._episode, ending=ending, keeps_echo=ending in _RESUMABLE_ENDINGS)
-        sample = sample_of(self._problem, self._index, self._seed(), episode, answer)
+        sample = sample_of(self._problem, self._index, self._seed, episode, answer)
         return replace(sample, refusal=self._refusal if ending is Ending.REFUSED else None)
 
 
