@@ -58,7 +58,6 @@ from halo_forge.problems.projects.objects import objects_of
 from halo_forge.problems.references import stored_work
 from halo_forge.types import (
     Case,
-    Checker,
     Convention,
     CustomTest,
     Framework,
@@ -146,14 +145,27 @@ def to_problem(record: Record, source: Source) -> Problem:
         raise source.invalid("an answer, not a problem; name a file of problems, each with a 'prompt'", record)
     starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
-    known_language = _language(fields, record, source)
+    try:
+        return _problem_of(fields, record, source)
+    except ValueError as error:
+        raise source.invalid(str(error), record) from None
+
+
+def _problem_of(fields: ProblemRecord, record: Record, source: Source) -> Problem:
+    """Combine the fields of a record. Raises ValueError, with a message for the user, if they make no problem."""
+    known_language = _language(fields, record)
     language = known_language or requested_language(fields.prompt) or default_language(fields.tests)
     cases = [Case(case.stdin, case.expected_output or "") for case in fields.cases or ()]
     if fields.expected_output is not None or fields.stdin is not None:
         cases = [Case(fields.stdin or "", fields.expected_output or "")]
     if (contradiction := _find_contradiction(fields, language)) is not None:
-        raise source.invalid(contradiction, record)
-    checker, interactor = _checkers(fields, record, source)
+        raise ValueError(contradiction)
+
+    checker = None if fields.checker is None else read_checker("checker", fields.checker)
+    interactor = None if fields.interactor is None else read_checker("interactor", fields.interactor)
+    if checker is not None and interactor is not None and interactor.convention is not Convention.TESTLIB:
+        raise ValueError("only an interactor of testlib writes something for a 'checker'; remove that")
+
     problem = Problem(
         id=positional_id(record) if fields.id is None else fields.id,
         prompt=fields.prompt,
@@ -161,9 +173,9 @@ def to_problem(record: Record, source: Source) -> Problem:
         category=fields.category,
         difficulty=fields.difficulty,
         cases=tuple(cases),
-        comparison=_comparison(fields, record, source),
+        comparison=_comparison(fields),
         tests=fields.tests,
-        framework=_to_enum(Framework, "framework", fields.framework, Framework.ASSERTS, record, source),
+        framework=_to_enum(Framework, "framework", fields.framework or Framework.ASSERTS),
         entry_point=fields.entry_point,
         custom=None if fields.command is None else CustomTest(fields.command, fields.files or {}),
         preamble=fields.preamble,
@@ -181,24 +193,21 @@ def to_problem(record: Record, source: Source) -> Problem:
     )
     if fields.suffix is not None:
         return with_suffix(problem, fields.suffix, record, source)
-    try:
-        if fields.repo_commit is not None:
-            return with_commit(problem, fields.repo_commit, objects_of(source))
-        if fields.repo_function is not None:
-            return with_masked_function(problem, fields.repo_function, load_tree(fields.repo_function.tree, source))
-        return problem if fields.project is None else read_project(problem, fields.project, source)
-    except ValueError as error:
-        raise source.invalid(str(error), record) from None
+    if fields.repo_commit is not None:
+        return with_commit(problem, fields.repo_commit, objects_of(source))
+    if fields.repo_function is not None:
+        return with_masked_function(problem, fields.repo_function, load_tree(fields.repo_function.tree, source))
+    return problem if fields.project is None else read_project(problem, fields.project, source)
 
 
-def _language(fields: ProblemRecord, record: Record, source: Source) -> Language | None:
+def _language(fields: ProblemRecord, record: Record) -> Language | None:
     """The language that the record states, or that its code shows."""
     if fields.language is None and fields.project is not None:
         extensions = (PurePosixPath(path).suffix.removeprefix(".") for path in fields.project.editable)
         headers_last = sorted(extensions, key=lambda extension: extension == "h")  # both C and C++ have headers
         languages = [NAMES[extension] for extension in headers_last if extension in NAMES]
         if not languages:
-            raise source.invalid("the extensions of 'project.editable' show no language; add 'language'", record)
+            raise ValueError("the extensions of 'project.editable' show no language; add 'language'")
         return languages[0]
     if fields.language is None and (fields.tests is not None or fields.repo_function is not None):
         has_python_keys = any(getattr(fields, key) is not None for key in (*_PYTHON_KEYS, "repo_function"))
@@ -209,9 +218,7 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
     if language is None:
         suggestion = closest(fields.language, NAMES)
         advice = "use" if suggestion is None else f"did you mean {quote(suggestion)}? Use"
-        raise source.invalid(
-            f"unknown language {quote(fields.language)}; {advice} one of: {', '.join(Language)}", record
-        )
+        raise ValueError(f"unknown language {quote(fields.language)}; {advice} one of: {', '.join(Language)}")
     return language
 
 
@@ -304,36 +311,21 @@ def _is_plain_name(name: str) -> bool:
     return name.isprintable() and name not in ("", ".", "..") and PurePosixPath(name).name == name
 
 
-def _checkers(fields: ProblemRecord, record: Record, source: Source) -> tuple[Checker | None, Checker | None]:
-    try:
-        checker = None if fields.checker is None else read_checker("checker", fields.checker)
-        interactor = None if fields.interactor is None else read_checker("interactor", fields.interactor)
-    except ValueError as error:
-        raise source.invalid(str(error), record) from None
-    if checker is not None and interactor is not None and interactor.convention is not Convention.TESTLIB:
-        raise source.invalid("only an interactor of testlib writes something for a 'checker'; remove that", record)
-    return checker, interactor
-
-
-def _comparison(fields: ProblemRecord, record: Record, source: Source) -> OutputComparison:
-    match = _to_enum(Match, "comparison", fields.comparison, Match.LINES, record, source)
+def _comparison(fields: ProblemRecord) -> OutputComparison:
+    match = _to_enum(Match, "comparison", fields.comparison or Match.LINES)
     case_sensitive = fields.case_sensitive is not False
     if match in _TOLERANT_MATCHES:
         tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
         relative_tolerance = 0.0 if match is Match.NUMERIC else tolerance  # `Match.NUMERIC` does not read it
         return OutputComparison(match, tolerance, case_sensitive, relative_tolerance)
     if fields.tolerance is not None:
-        raise source.invalid("'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them", record)
+        raise ValueError("'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them")
     return OutputComparison(match, case_sensitive=case_sensitive)
 
 
-def _to_enum(
-    kind: type[Choice], key: str, value: str | None, default: Choice, record: Record, source: Source
-) -> Choice:
-    if value is None:
-        return default
+def _to_enum(kind: type[Choice], key: str, value: str) -> Choice:
     if value.strip().lower() not in list(kind):
-        raise source.invalid(f"unknown {key} {quote(value)}; use one of: {', '.join(kind)}", record)
+        raise ValueError(f"unknown {key} {quote(value)}; use one of: {', '.join(kind)}")
     return kind(value.strip().lower())
 
 
