@@ -11,7 +11,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from halo_forge.problems.registry import FORMATS
+from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.samples.formats import ID_KEYS, LIST_FORMATS, TEXT_KEYS
 from halo_forge.types.languages import NAMES
 

@@ -43,9 +43,7 @@ from halo_forge.problems import (
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
-from halo_forge.tasks.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT
 from halo_forge.types import JSONObject, Problem
 from halo_forge.version import __version__
 
@@ -142,10 +140,7 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     if name == infilling.NAME:
         return infilling.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:
-        source = Source(name_or_path, ProblemFileError, _known_columns())
-        records = swe_bench.records(name, source)
-        problems = _build(name, OFFICIAL_REPOSITORY, records, source, selection, swe_bench.FORMAT)
-        return replace(problems, revision=RECORDS_COMMIT)
+        return swe_bench.load(name, selection)
     if (plugin_set := _plugin_set(name_or_path)) is not None:
         return plugin_set.selected(selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
@@ -187,7 +182,7 @@ def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
 
 def _known_columns() -> frozenset[str]:
     """The column names that any format reads, including the formats of plug-ins."""
-    keys = set(rows.COLUMNS).union(*(form.keys for form in FORMATS.values()))
+    keys = set(rows.COLUMNS).union(*(form.keys for form in rows.FORMATS.values()))
     for entry in metadata.entry_points(group=_PLUGIN_FORMATS):
         with suppress(Exception):  # `_plugin_format` reports it
             keys.update(entry.load().keys)

@@ -8,18 +8,19 @@ from __future__ import annotations
 
 import io
 import json
-from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from typing import Annotated, NamedTuple
 
 from pydantic import BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source, read_records
-from halo_forge.errors import quote
-from halo_forge.problems.base import Format
+from halo_forge.errors import ProblemFileError, quote
+from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
+from halo_forge.problems.selection import Selection
 from halo_forge.tasks.dependencies.store import DependencyError
-from halo_forge.tasks.swe_bench.recipes import RECORDS_COMMIT, VERIFIED, official_clone, read_pins
+from halo_forge.tasks.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT, VERIFIED, official_clone, read_pins
 from halo_forge.types import Language, Problem, SampleForm
 from halo_forge.types.project import Instance
 
@@ -114,13 +115,15 @@ def _with_unix_lines(script: str) -> str:
     return script.replace("\r\n", "\n") if script.count("\r\n") == script.count("\n") else script
 
 
-def records(name: str, source: Source) -> Iterator[Record]:
-    """The records of one of `SETS`. SWE-bench's repository is cloned at the first use."""
+def load(name: str, selection: Selection) -> ProblemSet:
+    """One of `SETS`. SWE-bench's repository is cloned at the first use."""
+    source = Source(name, ProblemFileError)
     try:
         content = official_clone(RECORDS_COMMIT).read(RECORDS_COMMIT, SETS[name].path)
     except DependencyError as error:
         raise source.invalid(str(error)) from error
-    return read_records(io.BufferedReader(io.BytesIO(content)), source)
+    records = read_records(io.BufferedReader(io.BytesIO(content)), source)
+    return replace(build_set(name, OFFICIAL_REPOSITORY, records, FORMAT, source, selection), revision=RECORDS_COMMIT)
 
 
 FORMAT = Format(
