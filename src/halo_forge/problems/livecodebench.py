@@ -56,10 +56,9 @@ class LiveCodeBenchRecord(StrictRecord):
     metadata: Any = None
 
 
-class TestCaseRecord(StrictRecord):
+class CaseRecord(StrictRecord):
     """One test. For a function, both fields are JSON text."""
 
-    __test__ = False  # keeps pytest from collecting this class
     input: str
     output: str
 
@@ -115,14 +114,14 @@ def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
     return replace(problem, cases=cases, comparison=OutputComparison(Match.DECIMALS))
 
 
-def _read_tests(key: str, record: Record, source: Source) -> Iterator[TestCaseRecord]:
+def _read_tests(key: str, record: Record, source: Source) -> Iterator[CaseRecord]:
     value = _decode_field(key, record, source)
     if value is None:
         return
     if not isinstance(value, list):
         raise source.invalid(f"{key!r} must be a list of tests; correct it", record)
     for test in value:
-        yield checked(TestCaseRecord, _nested_record(test, f"a test of {key!r}", record, source), source)
+        yield checked(CaseRecord, _nested_record(test, f"a test of {key!r}", record, source), source)
 
 
 def _nested_record(value: Any, name: str, record: Record, source: Source) -> Record:

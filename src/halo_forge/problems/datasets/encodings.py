@@ -49,8 +49,6 @@ class RowTests:
         keys: keys of halo-forge's own format, such as ``tests`` for a file of tests, or ``language``.
     """
 
-    __test__ = False  # keeps pytest from collecting this class
-
     pairs: tuple[tuple[Any, Any], ...] = ()
     function: str | None = None
     are_calls: bool = False
