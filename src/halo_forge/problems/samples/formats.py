@@ -56,7 +56,6 @@ LIST_FORMATS = {  # keyed by the record key that holds the list
 ID_KEYS = ("task_id", "problem_id", "id", "question_id")
 TEXT_KEYS = ("solution", "completion", "text")
 PATCH_KEY = "model_patch"
-_FORMS = {form.value: form for form in SampleForm}
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
@@ -221,7 +220,7 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
     text = data[key]
     if not isinstance(text, str):
         raise source.invalid(f"{key!r} must be a string, not {json_type(text)}", record)
-    fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else _FORMS[key]}
+    fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else SampleForm(key)}
     index = _parse_count(data.get("index")) if key == "text" else None
     if key == "text" and index is None and data.get("index") is not None:
         raise source.invalid("'index' must be a whole number, 0 or more", record)
@@ -320,8 +319,7 @@ class SampleIndices:
         if index is None:
             self._counts[problem_id] += 1
             return self._counts[problem_id] - 1
-        if (problem_id, index) in self._explicit_keys:
+        if not self._explicit_keys.add_new((problem_id, index)):
             raise answer.error(f"sample {index} of {quote(problem_id)} came before; remove one of them or its 'index'")
-        self._explicit_keys.add((problem_id, index))
         self._ids_with_index.add(problem_id)
         return index
