@@ -7,7 +7,6 @@ answer, and Gradle needs a network. The commands here are part of each problem's
 
 from __future__ import annotations
 
-import functools
 import re
 import shlex
 from collections.abc import Callable, Mapping
@@ -110,15 +109,11 @@ def _java(exercise: Exercise) -> Project:
     )
 
 
-@functools.cache
-def _jest_lock_file() -> str:
-    return (resources.files("halo_forge.problems.exercism") / "package-lock.json").read_text("utf-8")
-
-
 def _javascript(exercise: Exercise) -> Project:
     # Enable xtest and the like. `test.skip` stays: it marks optional tests for which most solutions are too slow.
     files = {path: re.sub(r"\bx(test|it|describe)(?=[.(])", r"\1", exercise.text(path)) for path in exercise.tests}
-    files["package-lock.json"] = _jest_lock_file()
+    lock_file = resources.files("halo_forge.problems.exercism") / "package-lock.json"
+    files[lock_file.name] = lock_file.read_text("utf-8")
     test = 'node_modules/.bin/jest --runInBand --no-watchman --silent --json --outputFile="$REPORT"'
     project = _project(exercise, 'ln -s "$NODE_PATH" node_modules', test, files)
     return replace(project, dependencies=Dependencies(npm="package-lock.json"))
