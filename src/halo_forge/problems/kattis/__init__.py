@@ -18,7 +18,7 @@ from halo_forge.problems.kattis.programs import default_comparison, read_submiss
 from halo_forge.problems.kattis.statement import read_statement, write_prompt
 from halo_forge.problems.projects.tree import directories_with
 from halo_forge.problems.selection import Selection
-from halo_forge.types import Language, LimitOverrides, Limits, Outcome, Problem
+from halo_forge.types import Language, Limits, Outcome, Problem
 
 LIMITS = Limits(memory_mb=2048, output_bytes=8 * 1024 * 1024)  # the package format's default limits
 _MAX_DEPTH = 4  # how deep to search for packages; the user may have named a home directory by mistake
@@ -84,7 +84,7 @@ def _read_package(problem_id: str, package: Package) -> tuple[Problem, list[File
         cases=cases,
         checker=None if is_interactive else validator,
         interactor=validator if is_interactive else None,
-        limits=LimitOverrides(package.time_limit(), package.memory_limit(), output_bytes=package.output_limit()),
+        limits=package.limits(),
         solution=next((submission.source for submission in accepted if submission.language is Language.PYTHON), None),
         submissions=submissions,
     )

@@ -10,7 +10,7 @@ from typing import Any
 
 from halo_forge.errors import first_line
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, LimitOverrides
 
 METADATA = "problem.yaml"
 _CONSTANT = re.compile(r"\{\{([\w.]+)\}\}|\\constant\{([\w.]+)\}")  # {{max_n}} or \constant{max_n}
@@ -87,24 +87,21 @@ class Package:
             raise PackageError(f"{self.name(path)} has no keys with values; correct it")
         return settings or {}
 
-    def time_limit(self) -> float | None:
-        """The time limit in seconds, from ``problem.yaml`` or the files of BAPCtools and DOMjudge."""
-        limit = as_dict(self.settings.get("limits")).get("time_limit")
-        if limit is None and (path := self.path / ".timelimit").is_file():
-            limit = self.text(path).strip()
-        if limit is None and (path := self.path / "domjudge-problem.ini").is_file():
-            limit = next(iter(_DOMJUDGE_TIME_LIMIT.findall(self.text(path))), None)
-        return _parse_limit(limit, "time", MAX_TIME_S, "seconds")
+    def limits(self) -> LimitOverrides:
+        """The limits in ``problem.yaml``. The time limit may also be in the files of BAPCtools and DOMjudge."""
+        stated = as_dict(self.settings.get("limits"))
+        time = stated.get("time_limit")
+        if time is None and (path := self.path / ".timelimit").is_file():
+            time = self.text(path).strip()
+        if time is None and (path := self.path / "domjudge-problem.ini").is_file():
+            time = next(iter(_DOMJUDGE_TIME_LIMIT.findall(self.text(path))), None)
 
-    def memory_limit(self) -> int | None:
-        """The memory limit in MiB, or ``None`` if the package states none."""
-        limit = _parse_limit(as_dict(self.settings.get("limits")).get("memory"), "memory", MAX_MEMORY_MB, "MiB")
-        return None if limit is None else math.ceil(limit)
-
-    def output_limit(self) -> int | None:
-        """The output limit in bytes, or ``None`` if the package states none."""
-        limit = _parse_limit(as_dict(self.settings.get("limits")).get("output"), "output", MAX_MEMORY_MB, "MiB")
-        return None if limit is None else math.ceil(limit * 1024 * 1024)
+        seconds = _parse_limit(time, "time", MAX_TIME_S, "seconds")
+        memory = _parse_limit(stated.get("memory"), "memory", MAX_MEMORY_MB, "MiB")
+        output = _parse_limit(stated.get("output"), "output", MAX_MEMORY_MB, "MiB")
+        memory_mb = None if memory is None else math.ceil(memory)
+        output_bytes = None if output is None else math.ceil(output * 1024 * 1024)
+        return LimitOverrides(seconds, memory_mb, output_bytes=output_bytes)
 
 
 def _parse_limit(value: object, kind: str, maximum: float, unit: str) -> float | None:
