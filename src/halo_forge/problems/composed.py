@@ -11,15 +11,9 @@ with the same `Problem.concept` differ only in numbers, letters and names.
 
 from __future__ import annotations
 
-import gzip
-import itertools
-from importlib import resources
-
-from halo_forge._util.files import Source, read_records
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems import jsonl
-from halo_forge.problems.base import ProblemSet, build_set
-from halo_forge.version import __version__
+from halo_forge.problems.base import ProblemSet
 
 NAME = "composed"
 DEFAULT_COUNT, MAX_COUNT = 200, 2000
@@ -29,11 +23,7 @@ def load(number: str | None = None) -> ProblemSet:
     """The first `number` problems, or the first `DEFAULT_COUNT` if `number` is ``None``."""
     count = DEFAULT_COUNT if number is None else _parse_count(number)
     name = NAME if number is None else f"{NAME}-{count}"
-    source = Source(name, ProblemFileError)
-    file = resources.files("halo_forge.problems") / "data" / "composed.jsonl.gz"
-    with file.open("rb") as packed, gzip.open(packed) as stream:
-        records = itertools.islice(read_records(stream, source), count)
-        return build_set(name, f"halo-forge {__version__}", records, jsonl.FORMAT, source)
+    return jsonl.shipped_set(name, "composed.jsonl.gz", count)
 
 
 def _parse_count(number: str) -> int:

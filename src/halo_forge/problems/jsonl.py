@@ -16,17 +16,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
-from itertools import filterfalse
-from pathlib import PurePosixPath
+from itertools import filterfalse, islice
+from pathlib import Path, PurePosixPath
 from typing import Annotated, TypeVar
 
 import msgspec
 from pydantic import AliasChoices, BeforeValidator, Field
 
-from halo_forge._util.files import Record, Source
+from halo_forge._util.files import Record, Source, open_file, read_records
 from halo_forge._util.truncate import truncate
-from halo_forge.errors import closest, quote
-from halo_forge.problems.base import Format
+from halo_forge.errors import ProblemFileError, closest, quote
+from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.code_prompts import (
     default_language,
@@ -70,6 +70,7 @@ from halo_forge.types import (
     SamplingOverrides,
 )
 from halo_forge.types.languages import NAMES
+from halo_forge.version import __version__
 
 MAX_TIME_S = 3600.0
 MAX_MEMORY_MB = 1024 * 1024
@@ -358,6 +359,14 @@ FORMAT = Format(
     other_names=OTHER_NAMES,
     renamed=_key_aliases,
 )
+
+
+def shipped_set(name: str, file: str, count: int | None = None) -> ProblemSet:
+    """The first `count` problems of one of halo-forge's own files in ``data/``, or all of them."""
+    source = Source(name, ProblemFileError)
+    with open_file(str(Path(__file__).parent / "data" / file), source) as stream:
+        records = islice(read_records(stream, source), count)
+        return build_set(name, f"halo-forge {__version__}", records, FORMAT, source)
 
 
 _MAX_TEXT_CHARS = 64_000  # characters stored of a prompt, and of tests

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from importlib import metadata, resources
+from importlib import metadata
 from pathlib import Path
 from typing import Any
 
@@ -45,7 +45,6 @@ from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.selection import ALL, Selection
 from halo_forge.types import JSONObject, Problem
-from halo_forge.version import __version__
 
 SET_FILE = "problems.jsonl"  # the problem file of a set that is a directory with source trees
 _PLUGIN_SETS, _PLUGIN_FORMATS = "halo_forge.problems", "halo_forge.formats"
@@ -100,20 +99,13 @@ def _failure(entry: metadata.EntryPoint, error: Exception, source: Source, recor
     return source.invalid(message, record)
 
 
-def _load_demo(name: str, file: str) -> ProblemSet:
-    """halo-forge's own C++ problems: small programs that are judged by their output."""
-    source = Source(name, ProblemFileError)
-    with (resources.files("halo_forge.problems") / "data" / file).open("rb") as stream:
-        return build_set(name, f"halo-forge {__version__}", read_records(stream, source), jsonl.FORMAT, source)
-
-
 BUILT_IN: dict[str, Callable[[], ProblemSet]] = {
-    # 16 problems, which show on any machine with a compiler that everything works, from the model to the report. They
-    # are too few and too easy to rank models.
-    "demo": partial(_load_demo, "demo", "demo.jsonl"),
+    # 16 small C++ programs, which show on any machine with a compiler that everything works, from the model to the
+    # report. They are too few and too easy to rank models.
+    "demo": partial(jsonl.shipped_set, "demo", "demo.jsonl"),
     # For training; all have a solution. None is a demo problem with different numbers or words, so ``demo`` can test
     # what a model has learned.
-    "demo-train": partial(_load_demo, "demo-train", "demo_train.jsonl"),
+    "demo-train": partial(jsonl.shipped_set, "demo-train", "demo_train.jsonl"),
     humaneval.NAME: humaneval.load,
     composed.NAME: composed.load,
     long_context.NAME: long_context.load,
