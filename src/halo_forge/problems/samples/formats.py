@@ -232,10 +232,7 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
 
 
 def _first_present_key(data: JSONObject, keys: tuple[str, ...]) -> str | None:
-    for key in keys:  # a generator would take several times as long, and there are many samples
-        if data.get(key) is not None:
-            return key
-    return None
+    return next((key for key in keys if data.get(key) is not None), None)
 
 
 def _problem_id(key: str, record: Record, source: Source) -> str:
