@@ -25,6 +25,7 @@ from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
+from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 from halo_forge.version import __version__
 
 PREFIX = "scripted:"
@@ -107,8 +108,8 @@ def _parse_line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
         raise ModelError(f"{path}:{number}: unknown finish_reason {reason!r}; give one of {', '.join(FinishReason)}")
     for key in _TOKEN_COUNT_KEYS:
         count = line.get(key)
-        if count is not None and (type(count) is not int or count < 0):
-            raise ModelError(f"{path}:{number}: '{key}' is a whole number, 0 or more")
+        if count is not None and (type(count) is not int or not 0 <= count <= MAX_SAMPLE_TOKENS):
+            raise ModelError(f"{path}:{number}: '{key}' is a whole number from 0 to {MAX_SAMPLE_TOKENS}")
     if type(line.get("try", 1)) is not int or line.get("try", 1) < 1:
         raise ModelError(f"{path}:{number}: 'try' is a whole number, 1 or more")
     for key in ("problem_id", "text"):

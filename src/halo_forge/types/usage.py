@@ -10,6 +10,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TypedDict
 
+MAX_SAMPLE_TOKENS = 10**9  # a larger count in a file is a mistake, and a result could not hold the sum
+
 
 class UsageFields(TypedDict):
     """The keywords with which a reply, a step or a sample takes its counts."""

@@ -90,6 +90,12 @@ def test_what_is_known_of_the_generation_is_kept_where_it_makes_sense(tmp_path: 
         assert (sample.finish_reason, sample.n_tokens, sample.seed) == (FinishReason.UNKNOWN, None, None)
 
 
+def test_an_impossible_count_of_tokens_is_unknown_but_a_seed_may_be_huge(tmp_path: Path) -> None:
+    numbers = {"n_tokens": 10**22, "prompt_tokens": "1,000,000,000,000", "think_tokens": 10**9 + 1, "seed": 2**64}
+    (sample,) = read(tmp_path, {"task_id": "T/0", "solution": "a", **numbers})
+    assert (sample.n_tokens, sample.prompt_tokens, sample.think_tokens, sample.seed) == (None, None, None, 2**64)
+
+
 def test_gzip_crlf_and_byte_order_mark(tmp_path: Path) -> None:
     path = tmp_path / "s.jsonl.gz"
     path.write_bytes(gzip.compress('\ufeff{"task_id": "T/0", "solution": "é"}\r\n\r\n'.encode()))

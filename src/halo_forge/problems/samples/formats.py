@@ -38,6 +38,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.fields import number_as_text, whole_number
 from halo_forge.problems.ids import IdIndex, is_positional
 from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
+from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 
 
 class ListFormat(NamedTuple):
@@ -57,8 +58,8 @@ ID_KEYS = ("task_id", "problem_id", "id", "question_id")
 TEXT_KEYS = ("solution", "completion", "text")
 PATCH_KEY = "model_patch"
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
-_COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
-_OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
+_TOKEN_KEYS = ("n_tokens", "prompt_tokens", "think_tokens")
+_OPTIONAL_KEYS = frozenset({"finish_reason", "seed", *_TOKEN_KEYS})
 # A record with one of these keys is probably a problem, not a sample.
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
 # As a spreadsheet may write it: 1024, 1,024, 1 024 or 1024.0
@@ -227,7 +228,10 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
     if not _OPTIONAL_KEYS.isdisjoint(data):  # saves time on large files
         reason = data.get("finish_reason")
         fields["finish_reason"] = _FINISH_REASONS.get(str(reason), FinishReason.UNKNOWN)
-        fields.update({name: _parse_count(data.get(name)) for name in _COUNT_KEYS})
+        fields["seed"] = _parse_count(data.get("seed"))
+        for name in _TOKEN_KEYS:
+            if (count := _parse_count(data.get(name))) is not None and count <= MAX_SAMPLE_TOKENS:
+                fields[name] = count
     return GivenSample(problem, fields, data, source, record, index)
 
 
