@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from importlib import metadata, resources
+from importlib import metadata
 from pathlib import Path
 from typing import Any
 
@@ -43,11 +43,8 @@ from halo_forge.problems import (
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
-from halo_forge.tasks.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT
 from halo_forge.types import JSONObject, Problem
-from halo_forge.version import __version__
 
 SET_FILE = "problems.jsonl"  # the problem file of a set that is a directory with source trees
 _PLUGIN_SETS, _PLUGIN_FORMATS = "halo_forge.problems", "halo_forge.formats"
@@ -102,20 +99,13 @@ def _failure(entry: metadata.EntryPoint, error: Exception, source: Source, recor
     return source.invalid(message, record)
 
 
-def _load_demo(name: str, file: str) -> ProblemSet:
-    """halo-forge's own C++ problems: small programs that are judged by their output."""
-    source = Source(name, ProblemFileError)
-    with (resources.files("halo_forge.problems") / "data" / file).open("rb") as stream:
-        return build_set(name, f"halo-forge {__version__}", read_records(stream, source), jsonl.FORMAT, source)
-
-
 BUILT_IN: dict[str, Callable[[], ProblemSet]] = {
-    # 16 problems, which show on any machine with a compiler that everything works, from the model to the report. They
-    # are too few and too easy to rank models.
-    "demo": partial(_load_demo, "demo", "demo.jsonl"),
+    # 16 small C++ programs, which show on any machine with a compiler that everything works, from the model to the
+    # report. They are too few and too easy to rank models.
+    "demo": partial(jsonl.shipped_set, "demo", "demo.jsonl"),
     # For training; all have a solution. None is a demo problem with different numbers or words, so ``demo`` can test
     # what a model has learned.
-    "demo-train": partial(_load_demo, "demo-train", "demo_train.jsonl"),
+    "demo-train": partial(jsonl.shipped_set, "demo-train", "demo_train.jsonl"),
     humaneval.NAME: humaneval.load,
     composed.NAME: composed.load,
     long_context.NAME: long_context.load,
@@ -142,10 +132,7 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     if name == infilling.NAME:
         return infilling.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:
-        source = Source(name_or_path, ProblemFileError, _known_columns())
-        records = swe_bench.records(name, source)
-        problems = _build(name, OFFICIAL_REPOSITORY, records, source, selection, swe_bench.FORMAT)
-        return replace(problems, revision=RECORDS_COMMIT)
+        return swe_bench.load(name, selection)
     if (plugin_set := _plugin_set(name_or_path)) is not None:
         return plugin_set.selected(selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
@@ -187,7 +174,7 @@ def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
 
 def _known_columns() -> frozenset[str]:
     """The column names that any format reads, including the formats of plug-ins."""
-    keys = set(rows.COLUMNS).union(*(form.keys for form in FORMATS.values()))
+    keys = set(rows.COLUMNS).union(*(form.keys for form in rows.FORMATS.values()))
     for entry in metadata.entry_points(group=_PLUGIN_FORMATS):
         with suppress(Exception):  # `_plugin_format` reports it
             keys.update(entry.load().keys)

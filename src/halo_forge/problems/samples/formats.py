@@ -38,6 +38,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.fields import number_as_text, whole_number
 from halo_forge.problems.ids import IdIndex, is_positional
 from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
+from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 
 
 class ListFormat(NamedTuple):
@@ -56,10 +57,9 @@ LIST_FORMATS = {  # keyed by the record key that holds the list
 ID_KEYS = ("task_id", "problem_id", "id", "question_id")
 TEXT_KEYS = ("solution", "completion", "text")
 PATCH_KEY = "model_patch"
-_FORMS = {form.value: form for form in SampleForm}
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
-_COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
-_OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
+_TOKEN_KEYS = ("n_tokens", "prompt_tokens", "think_tokens")
+_OPTIONAL_KEYS = frozenset({"finish_reason", "seed", *_TOKEN_KEYS})
 # A record with one of these keys is probably a problem, not a sample.
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
 # As a spreadsheet may write it: 1024, 1,024, 1 024 or 1024.0
@@ -221,22 +221,22 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
     text = data[key]
     if not isinstance(text, str):
         raise source.invalid(f"{key!r} must be a string, not {json_type(text)}", record)
-    fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else _FORMS[key]}
+    fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else SampleForm(key)}
     index = _parse_count(data.get("index")) if key == "text" else None
     if key == "text" and index is None and data.get("index") is not None:
         raise source.invalid("'index' must be a whole number, 0 or more", record)
     if not _OPTIONAL_KEYS.isdisjoint(data):  # saves time on large files
         reason = data.get("finish_reason")
         fields["finish_reason"] = _FINISH_REASONS.get(str(reason), FinishReason.UNKNOWN)
-        fields.update({name: _parse_count(data.get(name)) for name in _COUNT_KEYS})
+        fields["seed"] = _parse_count(data.get("seed"))
+        for name in _TOKEN_KEYS:
+            if (count := _parse_count(data.get(name))) is not None and count <= MAX_SAMPLE_TOKENS:
+                fields[name] = count
     return GivenSample(problem, fields, data, source, record, index)
 
 
 def _first_present_key(data: JSONObject, keys: tuple[str, ...]) -> str | None:
-    for key in keys:  # a generator would take several times as long, and there are many samples
-        if data.get(key) is not None:
-            return key
-    return None
+    return next((key for key in keys if data.get(key) is not None), None)
 
 
 def _problem_id(key: str, record: Record, source: Source) -> str:
@@ -320,8 +320,7 @@ class SampleIndices:
         if index is None:
             self._counts[problem_id] += 1
             return self._counts[problem_id] - 1
-        if (problem_id, index) in self._explicit_keys:
+        if not self._explicit_keys.add_new((problem_id, index)):
             raise answer.error(f"sample {index} of {quote(problem_id)} came before; remove one of them or its 'index'")
-        self._explicit_keys.add((problem_id, index))
         self._ids_with_index.add(problem_id)
         return index
