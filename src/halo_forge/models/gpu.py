@@ -111,8 +111,7 @@ def try_torch() -> TorchStatus:
     import torch
 
     gpu = reason = None
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # torch's warnings only repeat the exception
+    with warnings.catch_warnings(action="ignore"):  # torch's warnings only repeat the exception
         try:
             ones = torch.ones(8, 8, device="cuda")
             (ones @ ones).cpu()

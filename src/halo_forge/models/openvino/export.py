@@ -174,8 +174,8 @@ def _save_graph(model: Any, directory: Path) -> int:
 
 def _convert(model: _SingleTokenModel) -> Any:
     """Trace a model with `torch.export`, and convert it to an OpenVINO graph that accepts any number of rows."""
-    with torch.inference_mode(False), torch.no_grad(), warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # the libraries warn of each other's deprecated calls
+    # The libraries warn of each other's deprecated calls.
+    with torch.inference_mode(False), torch.no_grad(), warnings.catch_warnings(action="ignore"):
         example = (torch.ones(3, 1, dtype=torch.long), torch.tensor([[3], [4], [5]]))
         any_rows = {0: torch.export.Dim.DYNAMIC}
         program = torch.export.export(model, example, dynamic_shapes=(any_rows, any_rows), strict=False)

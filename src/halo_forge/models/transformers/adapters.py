@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Callable, Collection, Iterable
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -82,7 +82,7 @@ def with_adapter(model: Any, adapter: Path) -> Any:
             f"{adapter}: prompt tuning and aLoRA cannot be merged into weights; serve it, and give its URL"
         )
     config.inference_mode = True
-    with _quiet_peft():
+    with warnings.catch_warnings(action="ignore"):  # the warnings that matter are checked below and raised as errors
         peft_model = peft.PeftModel(model, config)
         load_result = peft_model.load_adapter(
             str(adapter),
@@ -120,7 +120,7 @@ def merged(adapted: Any, check_layer: Callable[[Any], AbstractContextManager[Any
     from peft.tuners.tuners_utils import BaseTunerLayer
 
     _untie_adapted_layers(adapted)
-    with _quiet_peft():
+    with warnings.catch_warnings(action="ignore"):  # their causes are handled here, or beyond the user's control
         for layer in [module for module in adapted.modules() if isinstance(module, BaseTunerLayer)]:
             original_dtypes = [(weights, weights.dtype) for weights in layer.get_base_layer().parameters()]
             for weights, _ in original_dtypes:
@@ -135,14 +135,6 @@ def merged(adapted: Any, check_layer: Callable[[Any], AbstractContextManager[Any
         model.config.tie_word_embeddings = False  # or the output layer would be lost when the model is saved
         model.config.get_text_config().tie_word_embeddings = False
     return model
-
-
-@contextmanager
-def _quiet_peft() -> Iterator[None]:
-    """Hide PEFT's warnings. Their causes are either handled in this module, or beyond the user's control."""
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")
-        yield
 
 
 def _find_renaming(layers: Collection[str], modules: Collection[str]) -> dict[str, str] | None:
