@@ -66,7 +66,7 @@ class OpenVinoEngine(DecoderEngine):
             raise EngineUnfit(f"engine openvino cannot run {path}: {reason}; try --engine transformers")
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{openvino.get_version()}, cpu float32"
-        info = weights.info(path, name, source, "openvino", version, deterministic=True)
+        info = weights.info(name, source, "openvino", version, deterministic=True)
         export_once = cache(
             lambda: export_graph(weights, str(info.sha256), lambda out, tokens: Graph(out).logits(tokens))
         )

@@ -74,7 +74,7 @@ class TransformersEngine(DecoderEngine):
         dtype_name = choose_dtype(config, weights, device) if dtype is None else dtype
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{transformers.__version__}, torch {torch.__version__}, {device} {dtype_name}"
-        info = weights.info(path, name, source, "transformers", version)
+        info = weights.info(name, source, "transformers", version)
         self.on_processors = device == "cpu"
         self.device, self.context_length = device, context_of(config)
         self.placement = placement_on(device)
