@@ -173,17 +173,21 @@ def test_a_fallback_shows_the_reason_and_the_remedy(
     assert "--engine transformers" in warning
 
 
-def test_a_graph_that_says_something_else_is_refused(small_directory: Path, tmp_path: Path) -> None:
+def test_a_graph_that_says_something_else_is_refused(
+    small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shallow_model("llama", small_directory, tmp_path)
     weights = Checkpoint(tmp_path)
 
-    def slightly_wrong(place: Path, tokens: list[int]) -> Any:
-        logits = Graph(place).logits(tokens)
-        logits[-1, 5] += 0.1
-        return logits
+    class SlightlyWrong(Graph):
+        def logits(self, tokens: list[int]) -> Any:
+            logits = super().logits(tokens)
+            logits[-1, 5] += 0.1
+            return logits
 
+    monkeypatch.setattr(export, "Graph", SlightlyWrong)
     with pytest.raises(EngineUnfit, match=r"wrong for .* from torch's"):
-        export_graph(weights, weights.sha256(), slightly_wrong)
+        export_graph(weights, weights.sha256())
     assert not list((tmp_path / "cache").rglob("graph.xml"))
 
 

@@ -35,7 +35,7 @@ def shallow_directory(model_directory: Path, tmp_path: Path) -> Path:
 def test_rows_do_not_see_each_other(shallow_directory: Path) -> None:
     """With others beside it, in other slots, in steps of other sizes."""
     weights = Checkpoint(shallow_directory)
-    graph = Graph(export_graph(weights, weights.sha256(), lambda place, tokens: Graph(place).logits(tokens)))
+    graph = Graph(export_graph(weights, weights.sha256()))
     prompts = [list(range(50, 60 + 10 * i)) for i in range(12)]
 
     def logits(order: list[int], count: int) -> dict[int, Any]:

@@ -67,9 +67,7 @@ class OpenVinoEngine(DecoderEngine):
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{openvino.get_version()}, cpu float32"
         info = weights.info(name, source, "openvino", version, deterministic=True)
-        export_once = cache(
-            lambda: export_graph(weights, str(info.sha256), lambda out, tokens: Graph(out).logits(tokens))
-        )
+        export_once = cache(lambda: export_graph(weights, str(info.sha256)))
         if not dry_run:
             export_once()  # export now, while the registry can still fall back to another engine
         self.context_length = context_of(config)

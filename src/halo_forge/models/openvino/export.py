@@ -17,8 +17,7 @@ import json
 import logging
 import math
 import warnings
-from collections.abc import Callable
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path
@@ -35,13 +34,13 @@ from transformers.modeling_utils import ALL_ATTENTION_FUNCTIONS
 from halo_forge._util.cache import cached_directory, evict
 from halo_forge.errors import EngineUnfit, first_line
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
+from halo_forge.models.openvino.graph import GRAPH, LAYERS, Graph, Layer
 from halo_forge.models.prompting import not_finite_error
 from halo_forge.models.transformers.load import can_load_as_floats, float32_bytes, load, quantization_of, usable_memory
 from halo_forge.models.transformers.slots import unsupported_reason
 
 _log = logging.getLogger(__name__)
 
-GRAPH, LAYERS = "graph.xml", "layers.json"
 _MAX_CACHED_GRAPHS = 8  # number of graphs; a removed one is exported again when it is needed
 _IN_USE_S = 3600.0  # a graph used this recently is kept, because another process may be about to load it
 _CACHE_VERSION = 2  # part of the cache key; increment it when this module's graphs change
@@ -52,19 +51,6 @@ _MAX_MEMORY_FRACTION = 0.4  # of all memory, for float32 weights; an export hold
 _CHECK_TOKENS, _MAX_CHECK_TOKENS = 48, 1200  # length of the input on which a graph is compared with torch
 _MAX_LOGPROB_ERROR = 0.01  # nats; float32 rounding causes less than a hundredth of this
 _REMEDY = "try --engine transformers"
-
-RunGraph = Callable[[Path, list[int]], Any]
-"""Runs the graph in a directory on some tokens, and returns the logits, of shape (tokens, vocabulary)."""
-
-
-@dataclass(frozen=True, slots=True)
-class Layer:
-    """A layer's attention parameters (heads, widths, sliding window), which the exported graph does not contain."""
-
-    heads: int  # number of key and value heads
-    key_width: int
-    value_width: int
-    window: int  # how many tokens a token attends to, itself included; 0 means all
 
 
 def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
@@ -83,16 +69,16 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     return None
 
 
-def export_graph(weights: Checkpoint, sha256: str, run_graph: RunGraph) -> Path:
+def export_graph(weights: Checkpoint, sha256: str) -> Path:
     """The directory of a model's graph, which is exported and checked if it is not in the cache."""
     versions = [openvino.get_version(), torch.__version__, transformers.__version__]
     # configurations can change a model with the same weights: a longer rope, a scaled adapter
     files = [weights.base / MODEL_FILE, *(adapter / ADAPTER_FILE for adapter in weights.adapters)]
     cache_key = [sha256, [hashlib.sha256(file.read_bytes()).hexdigest() for file in files], _CACHE_VERSION, versions]
-    return cached_directory("openvino", cache_key, partial(_export, weights, run_graph), _cache_error)
+    return cached_directory("openvino", cache_key, partial(_export, weights), _cache_error)
 
 
-def _export(weights: Checkpoint, run_graph: RunGraph, directory: Path) -> None:
+def _export(weights: Checkpoint, directory: Path) -> None:
     _log.warning("exporting %s for OpenVINO, once", weights.path)
     model = load(weights, "cpu", "float32")
     expected, tokens = _reference_logits(model)
@@ -100,7 +86,7 @@ def _export(weights: Checkpoint, run_graph: RunGraph, directory: Path) -> None:
         raise not_finite_error(weights.path)
     layer_count = _save_graph(model, directory)
     del model  # frees its memory before the graph is loaded
-    actual = torch.as_tensor(run_graph(directory, tokens))
+    actual = torch.as_tensor(Graph(directory).logits(tokens))
     difference = (actual.log_softmax(-1) - expected.log_softmax(-1)).abs().max().item()
     if math.isnan(difference) or difference > _MAX_LOGPROB_ERROR:
         raise EngineUnfit(

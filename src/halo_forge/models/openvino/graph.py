@@ -22,12 +22,22 @@ from openvino import opset13 as ops
 from openvino.op import _PagedAttentionExtension as PagedAttention
 
 from halo_forge.models.base import common_prefix_len
-from halo_forge.models.openvino.export import GRAPH, LAYERS, Layer
 
+GRAPH, LAYERS = "graph.xml", "layers.json"
 ROWS = 8  # the rows of a step are padded to a multiple of this, so that few different shapes occur
 _PREFILL_CHUNK = 256  # tokens of a prompt that are processed at once; limited because their logits take memory
 _TABLE_INPUTS = ("past_lens", "subsequence_begins", "block_indices", "block_indices_begins")  # inputs of every layer
 _PRECISION = {"INFERENCE_PRECISION_HINT": "f32", "KV_CACHE_PRECISION": "f32", "PERFORMANCE_HINT": "LATENCY"}
+
+
+@dataclass(frozen=True, slots=True)
+class Layer:
+    """A layer's attention parameters (heads, widths, sliding window), which the exported graph does not contain."""
+
+    heads: int  # number of key and value heads
+    key_width: int
+    value_width: int
+    window: int  # how many tokens a token attends to, itself included; 0 means all
 
 
 @dataclass(frozen=True, slots=True)
