@@ -177,4 +177,4 @@ def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it
 
     on_gpu = SimpleNamespace(device=SimpleNamespace(type="cuda"), config=model.config, forward=model.forward)
     tokens = GIBIBYTE // 4 // prompt.slot_bytes(1) // 20  # a quarter of the free memory has room for 20 of these
-    assert _TorchDecoder(on_gpu, tokens, tokens, None).slots(prompt).count == 16
+    assert _TorchDecoder(on_gpu, tokens, None).slots(prompt).count == 16

@@ -22,7 +22,6 @@ from typing import Any, Protocol
 from halo_forge.errors import EngineError, TemplateRefused
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request, ready_request
-from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.prompting import not_finite_error, refused_by_template
 from halo_forge.models.token_choice import apply_penalties, sample_tokens
@@ -53,10 +52,6 @@ class Slots(Protocol):
 class Decoder(Protocol):
     """A model that extends sequences by one token at a time."""
 
-    @property
-    def context(self) -> int:
-        """Limit on the tokens of prompt and answer together."""
-
     def prefill(self, tokens: list[int]) -> Any:
         """Process a single prompt. A long prefix that it shares with the previous prompt is not computed again.
 
@@ -76,25 +71,17 @@ class Decoder(Protocol):
 class DecoderEngine:
     """An `Engine` that runs the sampling loop on a `Decoder`. It implements `base.LoadsModel`."""
 
-    context_length: int | None = None  # if it is known before the decoder is loaded
     placement = Placement()
 
-    def __init__(
-        self, info: ModelInfo, tokenizer: PromptTokenizer, settings: SamplingSettings, load: Callable[[], Decoder]
-    ) -> None:
+    def __init__(self, info: ModelInfo, tokenizer: PromptTokenizer, context: int, load: Callable[[], Decoder]) -> None:
         self.info = info
+        self.settings = tokenizer.settings
+        self.prompt_choice = tokenizer.prompt_choice
+        self.context_length = context
+        self.capabilities = Capabilities(lanes=8, context=context, polls=True)
         self._tokenizer = tokenizer
-        self.settings = settings
         self._load = load
         self._decoder: Decoder | None = None
-
-    @property
-    def prompt_choice(self) -> PromptChoice:
-        return self._tokenizer.prompt_choice
-
-    @property
-    def capabilities(self) -> Capabilities:
-        return Capabilities(lanes=8, context=self.context_length, polls=True)
 
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return self._tokenizer.known_tokens(texts)
@@ -112,7 +99,8 @@ class DecoderEngine:
         self.load_model(cancel)
         assert self._decoder is not None
         remaining = itertools.chain([first], single_requests)
-        yield from _GenerationLoop(self._decoder, self._tokenizer, self.settings, remaining, cancel).samples()
+        loop = _GenerationLoop(self._decoder, self._tokenizer, self.settings, self.context_length, remaining, cancel)
+        yield from loop.samples()
 
     def close(self) -> None:
         if self._decoder is not None:
@@ -145,6 +133,7 @@ class _GenerationLoop:
     _decoder: Decoder
     _tokenizer: PromptTokenizer
     _settings: SamplingSettings
+    _context: int  # limit on the tokens of prompt and answer together
     _requests: Iterator[Request]
     _cancel: threading.Event
     _waiting: deque[Request] = field(default_factory=deque)  # taken from the requests, but not in a slot
@@ -182,7 +171,7 @@ class _GenerationLoop:
 
     def _start(self, request: Request) -> None:
         """Put one sample into a free slot, or finish it if its prompt leaves no room for an answer."""
-        prompt, context = request.prompt, self._decoder.context
+        prompt, context = request.prompt, self._context
         if self._latest_prompt is None or self._latest_prompt[0] is not prompt:
             self._latest_prompt = None  # frees its memory for the next prompt
             try:
@@ -237,7 +226,7 @@ class _GenerationLoop:
         elif (cut_text := tokenizer.cut_after_code(sequence.request.prompt, prompt, answer)) is not None:
             text = cut_text
             reason = FinishReason.CODE if tokenizer.style is PromptStyle.CHAT else FinishReason.STOP
-        elif len(answer) >= sequence.settings.max_total_tokens or sequence.position + 1 >= self._decoder.context:
+        elif len(answer) >= sequence.settings.max_total_tokens or sequence.position + 1 >= self._context:
             text, reason = tokenizer.decode(prompt, answer), FinishReason.LENGTH
         else:
             return None

@@ -62,7 +62,6 @@ from halo_forge.models.llamacpp.prompt_cache import CachedPrefix, PromptCache, S
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
-from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, PromptStyle, thinking
 
@@ -121,7 +120,8 @@ class LlamaCppEngine:
         checkpoint_bytes = kv_cache.checkpoint_bytes(header, self._context, self._options)
         self._slots = options.slots or _choose_slot_count(slot_bytes, checkpoint_bytes, file_size(path), gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
-        self._style = self._prompts.choice.style
+        self.prompt_choice = self._prompts.choice
+        self._style = self.prompt_choice.style
         # Whether to keep a token's logits independent of the batch. It is cheap, so non-deterministic models do it too.
         self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
@@ -142,10 +142,6 @@ class LlamaCppEngine:
         self._turn_ends: list[str] = []  # end-of-turn tokens at which llama.cpp would not stop by itself
         self._has_checked_tools = False
         self._joins_indentation = False  # see `token_healing.joins_indentation`
-
-    @property
-    def prompt_choice(self) -> PromptChoice:
-        return self._prompts.choice
 
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return fim.in_vocabulary(texts, {token.decode(errors="replace") for token in self._vocabulary})

@@ -70,20 +70,17 @@ class OpenVinoEngine(DecoderEngine):
         export_once = cache(lambda: export_graph(weights, str(info.sha256)))
         if not dry_run:
             export_once()  # export now, while the registry can still fall back to another engine
-        self.context_length = context_of(config)
         max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
-        super().__init__(
-            info,
-            tokenizer,
-            settings,
-            lambda: _OpenVinoDecoder(Graph(export_once()), context_of(config), max_length, slots),
-        )
+
+        def load_decoder() -> _OpenVinoDecoder:
+            return _OpenVinoDecoder(Graph(export_once()), max_length, slots)
+
+        super().__init__(info, tokenizer, context_of(config), load_decoder)
 
 
 @dataclass(slots=True)
 class _OpenVinoDecoder:
     _graph: Graph
-    context: int
     _max_length: int  # tokens of the longest sequence
     _slot_count: int | None  # number of slots; `None` means as many as are fast and fit into memory
     _slots: PagedSlots | None = None

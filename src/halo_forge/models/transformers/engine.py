@@ -76,23 +76,19 @@ class TransformersEngine(DecoderEngine):
         version = f"{transformers.__version__}, torch {torch.__version__}, {device} {dtype_name}"
         info = weights.info(name, source, "transformers", version)
         self.on_processors = device == "cpu"
-        self.device, self.context_length = device, context_of(config)
+        self.device = device
         self.placement = placement_on(device)
         max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
-        super().__init__(
-            info,
-            tokenizer,
-            settings,
-            lambda: _TorchDecoder(
-                load(weights, device, dtype_name, keep_quantized=True), context_of(config), max_length, slots
-            ),
-        )
+
+        def load_decoder() -> _TorchDecoder:
+            return _TorchDecoder(load(weights, device, dtype_name, keep_quantized=True), max_length, slots)
+
+        super().__init__(info, tokenizer, context_of(config), load_decoder)
 
 
 @dataclass(slots=True)
 class _TorchDecoder:
     _model: Any
-    context: int
     _max_length: int  # tokens of the longest sequence
     _slot_count: int | None  # number of slots; `None` means as many as are fast and fit into memory
     _last_prompt: tuple[list[int], PrefilledCache] | None = None  # the last prompt's tokens and KV cache
