@@ -220,14 +220,14 @@ class _GenerationLoop:
         tokenizer, prompt, answer = self._tokenizer, sequence.prompt, sequence.answer
         reason = FinishReason.STOP
         if answer[-1] in tokenizer.eos_token_ids:
-            text = tokenizer.decode(prompt, answer[:-1])
+            text = tokenizer.whole_text(prompt, answer[:-1])
         elif sequence.stops and (cut_text := tokenizer.cut_at_stop(prompt, answer, sequence.stops)) is not None:
             text = cut_text
         elif (cut_text := tokenizer.cut_after_code(sequence.request.prompt, prompt, answer)) is not None:
             text = cut_text
             reason = FinishReason.CODE if tokenizer.style is PromptStyle.CHAT else FinishReason.STOP
         elif len(answer) >= sequence.settings.max_total_tokens or sequence.position + 1 >= self._context:
-            text, reason = tokenizer.decode(prompt, answer), FinishReason.LENGTH
+            text, reason = tokenizer.whole_text(prompt, answer), FinishReason.LENGTH
         else:
             return None
         return tokenizer.to_reply(sequence.request, prompt, answer, text, reason)

@@ -309,24 +309,21 @@ class PromptTokenizer:
         tail = self._decode_ids(answer[-tail_tokens:])  # decoding the whole text each time would get slower and slower
         if not any(stop in tail for stop in stops):
             return None
-        cut = prompting.truncate_at_stop(self.whole_text(prompt, answer), stops)
-        return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
+        return prompting.truncate_at_stop(self.whole_text(prompt, answer), stops)
 
     def cut_after_code(self, request_prompt: Prompt, prompt: Sequence[int], answer: Sequence[int]) -> str | None:
         """The text up to the end of its program, if `Prompt.early_end` applies and the last token has ended it."""
         program_end = request_prompt.early_end(self.style)
         if program_end is None or not POSSIBLE_END.search(self._decode_ids(answer[-prompting.FENCE_TOKENS :])):
             return None
-        cut = program_end.cut(self.whole_text(prompt, answer))
-        return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
+        return program_end.cut(self.whole_text(prompt, answer))
 
     def to_reply(
         self, request: Request, prompt: Sequence[int], answer: Sequence[int], text: str, reason: FinishReason
     ) -> Reply:
-        """The reply to a request for one sample. `text` is the decoded answer, cut if necessary."""
-        prefix = self.think_prefix(prompt) if answer else ""
+        """The reply to a request for one sample. `text` is the answer's `whole_text`, cut if necessary."""
         think_tokens = 0
-        if thinking.thinks(prefix + self.decode(prompt, answer)):
+        if thinking.thinks(self.whole_text(prompt, answer)):
             # the fewest tokens that contain the closing tag, or all tokens if it is missing
             think_tokens = bisect_left(
                 range(len(answer)), True, key=lambda n: bool(thinking.answer_start(self.whole_text(prompt, answer[:n])))
@@ -334,7 +331,7 @@ class PromptTokenizer:
         reply = Reply(
             prompt_id=request.prompt.id,
             index=request.first_index,
-            text=prefix + text,
+            text=text,
             style=self.style,
             finish_reason=reason,
             n_tokens=len(answer),

@@ -261,10 +261,9 @@ class _VllmRequestPool(RequestPool):
         if stopped and not has_eos and thinking.has_unfinished_thinking(tokenizer.whole_text(prompt, ids)):
             self._submit(request, prompt, stops=())  # a stop sequence has cut the thinking off, so start again
             return None
-        text = tokenizer.decode(prompt, ids[:-1] if has_eos else ids)
-        prefix = tokenizer.think_prefix(prompt)
-        if (cut := truncate_at_stop(prefix + text, stops)) is not None:
-            text, stopped = cut.removeprefix(prefix), True
+        text = tokenizer.whole_text(prompt, ids[:-1] if has_eos else ids)
+        if (cut := truncate_at_stop(text, stops)) is not None:
+            text, stopped = cut, True
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
 
     def _stop_after_code(self, request_id: int, ids: list[int]) -> Reply | None:
@@ -276,8 +275,7 @@ class _VllmRequestPool(RequestPool):
             return None
         del self._in_flight[request_id]
         self._process.send({"drop": [request_id]})
-        text = cut.removeprefix(tokenizer.think_prefix(prompt))
-        return tokenizer.to_reply(request, prompt, ids, text, program_end.finish_reason)
+        return tokenizer.to_reply(request, prompt, ids, cut, program_end.finish_reason)
 
 
 def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:
