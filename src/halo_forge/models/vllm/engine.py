@@ -142,8 +142,7 @@ class VllmEngine:
             return
         assert self._process is not None
         remaining = itertools.chain([first], single_requests)
-        slots = int(self._arguments["max_num_seqs"])
-        yield from _VllmRequestPool(self, self._process, remaining, slots, cancel).samples()
+        yield from _VllmRequestPool(self, self._process, remaining, cancel).samples()
 
     def close(self) -> None:
         if self._process is not None:
@@ -190,14 +189,9 @@ class _VllmRequestPool(RequestPool):
     """Sends one iterable of requests to the vLLM process. Each request is for a single sample."""
 
     def __init__(
-        self,
-        engine: VllmEngine,
-        process: VllmProcess,
-        requests: Iterator[Request],
-        slots: int,
-        cancel: threading.Event,
+        self, engine: VllmEngine, process: VllmProcess, requests: Iterator[Request], cancel: threading.Event
     ) -> None:
-        super().__init__(requests, slots, cancel)
+        super().__init__(requests, engine.capabilities.lanes, cancel)
         self._engine = engine
         self._process = process
         self._tokenizer = engine.tokenizer
