@@ -222,12 +222,8 @@ class PromptTokenizer:
 
     def spells(self, ids: Sequence[int], text: str) -> bool:
         """Whether these tokens are decoded to exactly `text` where they follow other tokens."""
-        head = self._dummy_prefix
+        head = self.encode_answer("x")
         return self.text_of([*head, *ids]) == self.text_of(head) + text
-
-    @cached_property
-    def _dummy_prefix(self) -> list[int]:
-        return self.encode_answer("x")
 
     def token_text(self, token: int) -> str:
         """The text of one token, also of a special one."""
