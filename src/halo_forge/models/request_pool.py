@@ -17,7 +17,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
 from concurrent.futures import Future
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from halo_forge.models.messages import Reply, Request, ready_request
 
@@ -91,22 +91,12 @@ class RequestPool(ABC):
         return self._cancel.is_set() or self._ended.is_set()
 
 
-class AnswerRequest(Protocol):
-    """Answers one request in a thread of its own."""
+AnswerRequest = Callable[[Request, Callable[[], None], Callable[[Reply], None], Callable[[], bool]], None]
+"""Answers one request in a thread of its own. It gets the request, and then `prefill_done`, `deliver` and `stopped`.
 
-    def __call__(
-        self,
-        request: Request,
-        prefill_done: Callable[[], None],
-        deliver: Callable[[Reply], None],
-        stopped: Callable[[], bool],
-    ) -> None:
-        """Deliver each sample of `request` once.
-
-        Args:
-            prefill_done: must be called once, when the prompt has been processed.
-            stopped: returns whether to stop early, which is not an error.
-        """
+It calls `prefill_done` once the prompt has been processed, and `deliver` once for each sample. `stopped` returns
+whether to stop early, which is not an error.
+"""
 
 
 class ThreadRequestPool(RequestPool):

@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Protocol
 
 import httpx
 
@@ -156,6 +155,10 @@ class RunningModel(ABC):
         return first_line(error)
 
 
+Loader = Callable[[Path, int, int, LlamaOptions, threading.Event], RunningModel]
+"""Starts a server, given the tokens of each slot and the number of slots. Raises `ModelError` or `Cancelled`."""
+
+
 @dataclass(frozen=True, slots=True)
 class Build:
     """A build of llama.cpp."""
@@ -166,10 +169,3 @@ class Build:
     gpus: tuple[Gpu, ...]
     load: Loader
     is_pinned: bool  # whether this is the bundled build, which is known to support the newest request fields
-
-
-class Loader(Protocol):
-    def __call__(
-        self, path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event
-    ) -> RunningModel:
-        """Start a server with `slots` slots of `context` tokens. Raises `ModelError`, or `Cancelled` on `cancel`."""
