@@ -81,13 +81,12 @@ def fetch(model: BuiltInModel, progress: ProgressCallback, cancel: threading.Eve
     directory = cache_directory()
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        staging = tempfile.TemporaryDirectory(prefix="fetch-", dir=directory)
+        with tempfile.TemporaryDirectory(prefix="fetch-", dir=directory) as staging:
+            if model.converted_to is None:
+                return keep(model, _download(model, model.file, Path(staging), progress, cancel))
+            return _download_and_convert(model, model.converted_to, Path(staging), progress, cancel)
     except OSError as error:
-        raise ModelError(f"{directory}: {error.strerror}; make room there, or set XDG_CACHE_HOME") from error
-    with staging:
-        if model.converted_to is None:
-            return keep(model, _download(model, model.file, Path(staging.name), progress, cancel))
-        return _download_and_convert(model, model.converted_to, Path(staging.name), progress, cancel)
+        raise ModelError(f"{directory}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME") from error
 
 
 def _download_and_convert(
@@ -99,10 +98,7 @@ def _download_and_convert(
     for name in _CONFIG_FILES:
         _download(model, name, directory, lambda done, total: None, cancel)
     _check_hash(model, _download(model, _SAFETENSORS, directory, progress, cancel))
-    try:
-        write_known_model(directory, work / model.file, file_type)
-    except OSError as error:
-        raise ModelError(f"{work.parent}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME") from error
+    write_known_model(directory, work / model.file, file_type)
     return (work / model.file).replace(cache_directory() / model.file)
 
 
