@@ -23,7 +23,7 @@ from typing import Any
 from halo_forge._util.cache import cached_directory, file_sha256
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import SamplingSettings, gc_paused
-from halo_forge.models.gguf import read_header
+from halo_forge.models.gguf import END_TOKEN_KEYS, GGUFHeader, read_header
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -36,7 +36,6 @@ _log = logging.getLogger(__name__)
 
 _CACHE_VERSION = 1  # part of the cache key; increment it when this module's output changes
 _PACKAGES = ("torch", "transformers")
-_END_TOKEN_KEYS = ("eos_token_id", "eot_token_id", "eom_token_id")
 # llama.cpp also stops at these tokens, even if the file does not declare them as end tokens.
 _END_TOKEN_TEXTS = frozenset(
     ("<|endoftext|>", "<|end_of_text|>", "<|im_end|>", "<|eot_id|>", "<|eom_id|>", "<end_of_turn>", "</s>")
@@ -45,19 +44,19 @@ _END_TOKEN_TEXTS = frozenset(
 
 def dequantize_gguf(gguf: Path) -> Path:
     """The directory in the user's cache with a GGUF file's model in float32. It is created if necessary."""
-    read_header(gguf)  # rejects other files before anything is loaded
+    header = read_header(gguf)  # rejects other files before anything is loaded
     require_training_packages(_PACKAGES, f"{gguf} has to be unpacked, which needs")
 
     def cannot_store(cache: Path, error: OSError) -> ModelError:
         return ModelError(f"{cache}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME")
 
     return cached_directory(
-        "unpacked", [file_sha256(gguf), _CACHE_VERSION], lambda work: _unpack(gguf, work), cannot_store
+        "unpacked", [file_sha256(gguf), _CACHE_VERSION], lambda work: _unpack(gguf, header, work), cannot_store
     )
 
 
 @gc_paused()  # the reader of GGUF files also creates several objects for each token
-def _unpack(gguf: Path, work: Path) -> None:
+def _unpack(gguf: Path, header: GGUFHeader, work: Path) -> None:
     import transformers
     from safetensors import SafetensorError
 
@@ -66,7 +65,7 @@ def _unpack(gguf: Path, work: Path) -> None:
         isolated = Path(directory) / "model.gguf"  # transformers would prefer a tokenizer in the file's directory
         isolated.symlink_to(gguf.resolve())
         try:
-            model, tokenizer = _load_model_and_tokenizer(gguf, isolated)
+            model, tokenizer = _load_model_and_tokenizer(gguf, header, isolated)
         except ModelError:
             raise
         except Exception as error:  # transformers and gguf may raise any exception
@@ -78,32 +77,27 @@ def _unpack(gguf: Path, work: Path) -> None:
         model.save_pretrained(work)
         tokenizer.save_pretrained(work)
         # The directory declares the template's end-of-turn token as EOS, so a base model would pass for a chat model.
-        if tokenizer.chat_template and _prompt_style(gguf) is PromptStyle.COMPLETION:
+        if tokenizer.chat_template and _prompt_style(gguf, header) is PromptStyle.COMPLETION:
             record_style(work, PromptStyle.COMPLETION)
     except SafetensorError as error:  # safetensors raises this instead of OSError
         raise OSError(errno.EIO, first_line(error)) from error
 
 
-def _prompt_style(gguf: Path) -> PromptStyle:
-    return GgufPrompts(gguf, read_header(gguf), LlamaOptions(), SamplingSettings()).choice.style
+def _prompt_style(gguf: Path, header: GGUFHeader) -> PromptStyle:
+    return GgufPrompts(gguf, header, LlamaOptions(), SamplingSettings()).choice.style
 
 
-def _load_model_and_tokenizer(gguf: Path, isolated: Path) -> tuple[Any, Any]:
+def _load_model_and_tokenizer(gguf: Path, header: GGUFHeader, isolated: Path) -> tuple[Any, Any]:
     """Raises `ValueError` if transformers misreads the file. `isolated` links to `gguf` from an empty directory."""
     import torch
     import transformers
     from gguf import GGUFReader
 
     file = GGUFReader(isolated)
-
-    def metadata(name: str) -> Any:
-        field = file.get_field(name)
-        return None if field is None else field.contents()
-
-    scaling = metadata(f"{metadata('general.architecture')}.rope.scaling.type")
+    scaling = header.values.get(f"{header.architecture}.rope.scaling.type")
     if scaling not in (None, "none") or any(tensor.name.startswith("rope_f") for tensor in file.tensors):
         raise ValueError("it ignores RoPE scaling")
-    tokenizer = _load_tokenizer(isolated, metadata("tokenizer.ggml.pre"))
+    tokenizer = _load_tokenizer(isolated, header.values.get("tokenizer.ggml.pre"))
     if not same_tokens(gguf, tokenizer):
         raise ValueError("it reads the tokenizer differently from llama.cpp")
     transformers.logging.set_verbosity_error()  # the warnings that matter are checked below and raised as errors
@@ -122,9 +116,9 @@ def _load_model_and_tokenizer(gguf: Path, isolated: Path) -> tuple[Any, Any]:
     if sum(weights.numel() for weights in model.parameters()) != sum(int(tensor.n_elements) for tensor in file.tensors):
         raise ValueError("it ignores some of the tensors")
     # Collect every id that ends a text, because transformers takes at most one from the file.
-    end_ids = {metadata(f"tokenizer.ggml.{key}") for key in _END_TOKEN_KEYS} - {None}
+    end_ids = {header.values[key] for key in END_TOKEN_KEYS if key in header.values}
     end_ids |= {token for name, token in tokenizer.get_added_vocab().items() if name in _END_TOKEN_TEXTS}
-    ends = PromptTokenizer(tokenizer, {int(i) for i in end_ids}, SamplingSettings(), model.name_or_path).eos_token_ids
+    ends = PromptTokenizer(tokenizer, end_ids, SamplingSettings(), model.name_or_path).eos_token_ids
     model.generation_config = transformers.GenerationConfig(
         bos_token_id=tokenizer.bos_token_id,
         # the tokenizer's own EOS comes first

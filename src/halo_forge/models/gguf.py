@@ -29,7 +29,7 @@ _MAX_STRING_BYTES = 64 * 1024 * 1024
 _DEFAULT_ALIGNMENT = 32  # tensor data starts at a multiple of this many bytes
 _FLOAT_FILE_TYPES = (0, 1)  # F32 and F16 in llama.cpp's `llama_ftype`
 _SPECIAL_TYPES = (3, 4)  # CONTROL and USER_DEFINED of llama.cpp's `llama_token_type`
-_END_KEYS = ("tokenizer.ggml.eos_token_id", "tokenizer.ggml.eot_token_id", "tokenizer.ggml.eom_token_id")
+END_TOKEN_KEYS = ("tokenizer.ggml.eos_token_id", "tokenizer.ggml.eot_token_id", "tokenizer.ggml.eom_token_id")
 _SAMPLING = "general.sampling."
 _SPLIT_FILE_NAME = re.compile(r"(.*)-\d{5}-of-(?!00000)(\d{5})\.gguf")  # model-00001-of-00003.gguf
 _COPY_AGAIN = "download or copy it again"
@@ -124,7 +124,7 @@ def read_header(path: Path) -> GGUFHeader:
         return value if isinstance(value, int) else default
 
     tokens, types = (arrays.get(f"tokenizer.ggml.{name}", ()) for name in ("tokens", "token_type"))
-    end_ids = [values[key] for key in _END_KEYS if values.get(key, -1) in range(len(tokens))]
+    end_ids = [values[key] for key in END_TOKEN_KEYS if values.get(key, -1) in range(len(tokens))]
     special_ids = [token for token, kind in enumerate(types[: len(tokens)]) if kind in _SPECIAL_TYPES]
     context = number("context_length", 0)
     return GGUFHeader(
