@@ -13,7 +13,7 @@ import json
 import os
 import tempfile
 from collections.abc import Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
@@ -68,16 +68,11 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
         raise ModelError(f"{directory} is an adapter; give the directory of the merged weights")
     try:
         gguf.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.NamedTemporaryFile(dir=gguf.parent, prefix=f".{gguf.name}-", delete=False) as part:
-            target = Path(part.name)
-        try:
-            _write_and_verify(directory, target, file_type, tokenizer_from)
-            target.chmod(0o644)
-            target.replace(gguf)
-        except BaseException:
-            with suppress(OSError):
-                target.unlink()
-            raise
+        with tempfile.TemporaryDirectory(dir=gguf.parent, prefix=f".{gguf.name}-") as staging:
+            partial = Path(staging, gguf.name)
+            _write_and_verify(directory, partial, file_type, tokenizer_from)
+            partial.chmod(0o644)
+            partial.replace(gguf)
     except OSError as error:
         raise ModelError(f"{gguf}: {error.strerror or error}; make room, or choose another place") from error
 
