@@ -9,6 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import gguf
+
 from halo_forge._util.cache import free_bytes
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
@@ -120,8 +122,6 @@ def _check_loads(file: Path, model: Path) -> None:
 
 def _check_output_layer(directory: Path, file: Path, model: Path) -> None:
     """For some architectures, llama.cpp's converter drops the output layer without looking at it."""
-    import gguf
-
     if not has_own_output_layer(directory):
         return
     if all(tensor.name != "output.weight" for tensor in gguf.GGUFReader(file).tensors):

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import gguf
+
 from halo_forge.errors import ModelError
 from halo_forge.models.gguf import read_header
 
@@ -108,8 +110,6 @@ def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, ro
 
 
 def _copy_tokenizer(writer: Any, directory: Path, rows: int, tokenizer_from: Path) -> None:
-    import gguf
-
     read_header(tokenizer_from)  # raises errors that name the file
     source = gguf.GGUFReader(tokenizer_from)
     tokens = source.get_field("tokenizer.ggml.tokens")
@@ -126,8 +126,6 @@ def _copy_tokenizer(writer: Any, directory: Path, rows: int, tokenizer_from: Pat
 
 def _tokens_and_types(definition: dict[str, Any], rows: int) -> tuple[list[str], list[int]]:
     """Every token and its type, by id. Some models have more rows than tokens; the extra rows are marked unused."""
-    import gguf
-
     token_type = gguf.TokenType
     tokens = [f"[PAD{token_id}]" for token_id in range(rows)]
     types = [int(token_type.UNUSED)] * rows

@@ -19,7 +19,9 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import gguf
 import numpy as np
+from gguf.utility import SafetensorsLocal
 
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import SamplingSettings
@@ -50,8 +52,8 @@ _PACKAGES = ("torch", "transformers")
 _NUMPY_DTYPES = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
 
 
-def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_from: Path | None = None) -> None:
-    """Write a directory's model to the file `gguf`, which is overwritten.
+def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer_from: Path | None = None) -> None:
+    """Write a directory's model to the file `target`, which is overwritten.
 
     Args:
         file_type: one of `FILE_TYPES`.
@@ -63,28 +65,28 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
             f"'{file_type}' is none of {types}; for other types use halo-forge models export, or llama.cpp's "
             "convert_hf_to_gguf.py and llama-quantize"
         )
-    require_training_packages(_PACKAGES, f"writing {gguf} needs")
+    require_training_packages(_PACKAGES, f"writing {target} needs")
     if (directory / ADAPTER_FILE).is_file():
         raise ModelError(f"{directory} is an adapter; give the directory of the merged weights")
     try:
-        gguf.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=gguf.parent, prefix=f".{gguf.name}-") as staging:
-            partial = Path(staging, gguf.name)
+        target.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=target.parent, prefix=f".{target.name}-") as staging:
+            partial = Path(staging, target.name)
             _write_and_verify(directory, partial, file_type, tokenizer_from)
             partial.chmod(0o644)
-            partial.replace(gguf)
+            partial.replace(target)
     except OSError as error:
-        raise ModelError(f"{gguf}: {error.strerror or error}; make room, or choose another place") from error
+        raise ModelError(f"{target}: {error.strerror or error}; make room, or choose another place") from error
 
 
-def write_known_model(directory: Path, gguf: Path, file_type: str) -> None:
+def write_known_model(directory: Path, target: Path, file_type: str) -> None:
     """Write a built-in model as a GGUF file, without torch and transformers.
 
     The built-in models are known to need neither the defaults nor the checks that these libraries provide.
     """
     values = json.loads((directory / MODEL_FILE).read_bytes())
     config = SimpleNamespace(**values, rope_parameters={"rope_theta": values["rope_theta"]})
-    _write(directory, gguf, file_type, config, Vocabulary.read(directory))
+    _write(directory, target, file_type, config, Vocabulary.read(directory))
 
 
 def _write_and_verify(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
@@ -122,8 +124,6 @@ def check_supported(directory: Path, config: Any) -> None:
 
 
 def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:
-    import gguf
-
     tensors, factors = _list_tensors(directory, file_type, config), _rope_factors(config)
     with closing(gguf.GGUFWriter(target, config.model_type)) as writer:
         _add_settings(writer, directory, file_type, config)
@@ -145,8 +145,6 @@ def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer
 
 
 def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], ggml_type: Any) -> None:
-    import gguf
-
     numpy_dtype: Any = {"F32": np.float32, "F16": np.float16}.get(ggml_type.name, np.uint8)
     if numpy_dtype is np.uint8:  # numpy lacks the type, so the tensor is described as raw bytes
         shape = gguf.quants.quant_shape_to_byte_shape(shape, ggml_type)
@@ -155,8 +153,6 @@ def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], ggml_type: 
 
 
 def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> None:
-    import gguf
-
     head_dim = getattr(config, "head_dim", None) or config.hidden_size // config.num_attention_heads
     writer.add_type("model")
     writer.add_name(short_name(directory))
@@ -216,8 +212,6 @@ def has_own_output_layer(directory: Path) -> bool:
 
     transformers uses such a layer even if the configuration ties the two, as it still may after a fine-tuning.
     """
-    from gguf.utility import SafetensorsLocal
-
     tensors: dict[str, Any] = {}
     for file in directory.glob("*.safetensors"):
         tensors |= SafetensorsLocal(file).tensors
@@ -229,9 +223,6 @@ def has_own_output_layer(directory: Path) -> bool:
 
 
 def _list_tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
-    import gguf
-    from gguf.utility import SafetensorsLocal
-
     architectures = {name: number for number, name in gguf.MODEL_ARCH_NAMES.items()}
     name_map = gguf.get_tensor_name_map(architectures[config.model_type], config.num_hidden_layers)
     requested_type = gguf.GGMLQuantizationType[file_type.upper()]
