@@ -10,6 +10,7 @@ only the EOS and end-of-turn tokens; llama.cpp recognises other common end token
 from __future__ import annotations
 
 import json
+import math
 import os
 import tempfile
 from collections.abc import Mapping
@@ -111,16 +112,13 @@ def check_supported(directory: Path, config: Any) -> None:
     if config.model_type not in ARCHITECTURES:
         names = ", ".join(ARCHITECTURES)
         raise NeedsConverter(directory, f"it is a {config.model_type} model, and halo-forge writes only {names}")
-    rope = config.rope_parameters.get("rope_type", "default")
-    reason = None
     if config.hidden_act != "silu":
-        reason = f"its activation is {config.hidden_act}"
-    elif getattr(config, "use_sliding_window", False):
-        reason = "it has a sliding window"
-    elif rope not in ("default", _LLAMA3_ROPE):
-        reason = f"its positions are scaled by {rope}"
-    if reason is not None:
-        raise NeedsConverter(directory, reason)
+        raise NeedsConverter(directory, f"its activation is {config.hidden_act}")
+    if getattr(config, "use_sliding_window", False):
+        raise NeedsConverter(directory, "it has a sliding window")
+    rope = config.rope_parameters.get("rope_type", "default")
+    if rope not in ("default", _LLAMA3_ROPE):
+        raise NeedsConverter(directory, f"its positions are scaled by {rope}")
 
 
 def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:
@@ -145,11 +143,8 @@ def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer
 
 
 def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], ggml_type: Any) -> None:
-    numpy_dtype: Any = {"F32": np.float32, "F16": np.float16}.get(ggml_type.name, np.uint8)
-    if numpy_dtype is np.uint8:  # numpy lacks the type, so the tensor is described as raw bytes
-        shape = gguf.quants.quant_shape_to_byte_shape(shape, ggml_type)
-    size = int(np.prod(shape)) * np.dtype(numpy_dtype).itemsize
-    writer.add_tensor_info(name, shape, np.dtype(numpy_dtype), size, raw_dtype=ggml_type)
+    size = math.prod(gguf.quants.quant_shape_to_byte_shape(shape, ggml_type))
+    writer.add_tensor_info(name, shape, np.dtype(np.float32), size, raw_dtype=ggml_type)  # `raw_dtype` is written
 
 
 def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> None:
