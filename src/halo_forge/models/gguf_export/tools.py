@@ -5,21 +5,18 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 import sys
-import tempfile
 import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
-from halo_forge._util.child import Child
+from halo_forge._util.child import run_child
 from halo_forge.errors import Cancelled, ModelError, did_you_mean, last_line, pip_install
 
 QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
 NO_PREDICTION_LAYERS = "--no-mtp"  # the converter's option to omit the layers for multi-token prediction
-_POLL_S = 0.2
 _QUANT_TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)  # a line of --help: "  15  or  Q4_K_M  :  4.58G, …"
 _MISSING_MODULE = re.compile(r"No module named '(\w+)")
 _ERROR_LINE = re.compile(rb"^.*(?:failed to quantize:|ERROR|Error:).*", re.MULTILINE)
@@ -100,17 +97,16 @@ class LlamaCppTools:
 
     def _run(self, command: Sequence[str]) -> tuple[int, bytes]:
         """A program's exit status and all its output."""
-        with tempfile.TemporaryFile() as log:
-            try:
-                child = Child(command, stdout=log, stderr=subprocess.STDOUT)
-            except OSError as error:
-                raise ModelError(f"{command[0]} does not start: {error.strerror}; install llama.cpp again") from error
-            with child:
-                while (status := child.process.poll()) is None:
-                    if self.cancel.wait(_POLL_S):
-                        raise Cancelled("stopped")
-            log.seek(0)
-            return status, log.read()
+
+        def check_cancel() -> None:
+            if self.cancel.is_set():
+                raise Cancelled("stopped")
+
+        try:
+            process = run_child(command, check_cancel)
+        except OSError as error:
+            raise ModelError(f"{command[0]} does not start: {error.strerror}; install llama.cpp again") from error
+        return process.returncode, process.stdout + process.stderr
 
 
 def _last_error(log: bytes, status: int) -> str:
