@@ -100,10 +100,14 @@ def passes() -> None:
 
 def logged_run(model: Path, options: LlamaOptions, log: Path) -> tuple[int, str]:
     start = program._StartedModel
+
+    def start_with_log(command: list[str], *, saves_slots: bool) -> program._StartedModel:
+        return start([*command, "-v", "--log-file", str(log)], saves_slots=saves_slots)
+
     with (
         mock.patch.dict(os.environ, LLAMA_BATCH_DEBUG="1"),
         mock.patch.object(program, "listed_gpus", return_value=(Gpu("CUDA0", 2**34),)),
-        mock.patch.object(program, "_StartedModel", lambda words: start([*words, "-v", "--log-file", str(log)])),
+        mock.patch.object(program, "_StartedModel", start_with_log),
         closing(
             LlamaCppEngine(model, SamplingSettings(1.0, 1.0), 100, build=program.build(), options=options)
         ) as engine,
