@@ -110,15 +110,12 @@ def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, ro
 
 
 def _copy_tokenizer(writer: Any, directory: Path, rows: int, tokenizer_from: Path) -> None:
-    read_header(tokenizer_from)  # raises errors that name the file
-    source = gguf.GGUFReader(tokenizer_from)
-    tokens = source.get_field("tokenizer.ggml.tokens")
-    if tokens is None or len(tokens.data) != rows:
-        count = 0 if tokens is None else len(tokens.data)
+    count = len(read_header(tokenizer_from).vocabulary)  # unlike `GGUFReader`, it raises errors that name the file
+    if count != rows:
         raise ModelError(
             f"{directory} has {rows} tokens and {tokenizer_from} {count}; give the file that it was made from"
         )
-    for name, field in source.fields.items():
+    for name, field in gguf.GGUFReader(tokenizer_from).fields.items():
         if name.startswith("tokenizer."):
             item_type = field.types[-1] if len(field.types) > 1 else None
             writer.add_key_value(name, field.contents(), field.types[0], sub_type=item_type)
