@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from halo_forge.models.base import common_prefix_len
 from halo_forge.models.messages import Prompt, Reply
 from halo_forge.models.prompting import truncate_at_stop
 from halo_forge.types import FinishReason
@@ -55,9 +56,7 @@ def restore_reply(reply: Reply, prompt: Prompt, sent: Prompt) -> Reply:
     """Turn the reply to the `heal_prompt` prompt `sent` into a continuation of the original `prompt`."""
     if sent is prompt:
         return reply
-    whitespace = removed_whitespace(prompt, sent)
-    while not reply.text.startswith(whitespace):  # the model may have written only a part of it
-        whitespace = whitespace[:-1]
-    text = reply.text.removeprefix(whitespace)
+    written = common_prefix_len(reply.text, removed_whitespace(prompt, sent))  # it may be only a part
+    text = reply.text[written:]
     cut = truncate_at_stop(text, prompt.completion_stop)
     return replace(reply, text=text) if cut is None else replace(reply, text=cut, finish_reason=FinishReason.STOP)
