@@ -32,7 +32,7 @@ class RequestPool(ABC):
 
     def __init__(self, requests: Iterator[Request], slots: int, cancel: threading.Event) -> None:
         self._requests = requests
-        self._free_slots = slots
+        self._slots = slots
         self._cancel = cancel
         self._next_request: Request | None = None  # taken already, but too large for the free slots
         self._in_prefill = False  # whether a thread is still processing its prompt
@@ -52,7 +52,6 @@ class RequestPool(ABC):
                 if isinstance(item, BaseException):
                     raise item
                 if item is not None:
-                    self._free_slots += 1
                     self._running_samples -= 1
                     yield item
         finally:
@@ -68,15 +67,14 @@ class RequestPool(ABC):
         """Stop the requests that are in progress."""
 
     def _start_next(self) -> bool:  # returns whether a request was started
-        if self._in_prefill or not self._free_slots:
+        if self._in_prefill or self._running_samples == self._slots:
             return False
         if self._next_request is None:
             self._next_request = ready_request(self._requests)
         request = self._next_request
-        if request is None or request.count > self._free_slots:
+        if request is None or self._running_samples + request.count > self._slots:
             return False
         self._next_request = None
-        self._free_slots -= request.count
         self._running_samples += request.count
         self._launch(request)
         return True
