@@ -51,6 +51,7 @@ class PromptTokenizer:
         self.model_name = model_name
         # Mistral's own tokenizer writes prompts without a template. Nothing in its file tells a base model from others.
         self._is_mistral = type(tokenizer).__name__ == "MistralCommonBackend"
+        self.has_template = not self._is_mistral  # whether `render_messages` can be used
         self.can_chat = can_chat = self._is_mistral or bool(tokenizer.chat_template)
         tokenizer_eos = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
         turn_end = self._turn_end_ids() if can_chat else set()
@@ -171,11 +172,6 @@ class PromptTokenizer:
         """The tokens of a conversation up to the beginning of the model's answer; for chat models."""
         ids: list[int] = self._apply_template(messages, about, "fix its messages", tokenize=True)
         return ids
-
-    @property
-    def has_template(self) -> bool:
-        """Whether a Jinja template renders chat prompts as text, so that `render_messages` can be used."""
-        return not self._is_mistral
 
     def render_messages(
         self, messages: list[JSONObject], tools: Sequence[JSONObject], about: str, *, is_answered: bool = False
