@@ -162,7 +162,7 @@ def resolve(path: Path, fetch: Callable[[str], Path]) -> Checkpoint:
         if path in adapters:
             raise ModelError(f"{path}: the adapter is its own base; correct '{_BASE_MODEL_KEY}' in its {ADAPTER_FILE}")
         adapters.append(path)
-        path = _base_of(path, fetch)
+        path = _fetch_unless_local(_base_name(path), fetch)
     return Checkpoint(path, tuple(reversed(adapters)), _borrowed_tokenizer([*adapters, path], fetch))
 
 
@@ -208,12 +208,11 @@ def _borrowed_tokenizer(directories: list[Path], fetch: Callable[[str], Path]) -
             return _parent(directory)
     if has_vocabulary(directories[-1]) or (origin := recorded_origin(directories[-1])) is None:
         return None
-    return Path(origin) if os.path.isabs(origin) else fetch(origin)
+    return _fetch_unless_local(origin, fetch)
 
 
-def _base_of(adapter: Path, fetch: Callable[[str], Path]) -> Path:
-    base = _base_name(adapter)
-    return Path(base) if os.path.isabs(base) else fetch(base)
+def _fetch_unless_local(name: str, fetch: Callable[[str], Path]) -> Path:
+    return Path(name) if os.path.isabs(name) else fetch(name)
 
 
 def _base_name(adapter: Path) -> str:
