@@ -102,7 +102,7 @@ def _parse_line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
         ) from error
     if not isinstance(line, dict):
         raise ModelError(f'{path}:{number}: not an object; write {{"problem_id": …, "text": …}}')
-    if line.get("finish_reason", "stop") not in set(FinishReason):
+    if line.get("finish_reason", "stop") not in list(FinishReason):  # a set could not look up a list or an object
         reason = line["finish_reason"]
         raise ModelError(f"{path}:{number}: unknown finish_reason {reason!r}; give one of {', '.join(FinishReason)}")
     for key in _TOKEN_COUNT_KEYS:

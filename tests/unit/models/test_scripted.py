@@ -72,6 +72,7 @@ def test_the_file_is_part_of_what_the_model_is(tmp_path: Path) -> None:
         ('{"problem_id": "a"}', "no 'text'"),
         ('{"problem_id": "a", "text": 1}', "no 'text'"),
         ('{"problem_id": "a", "text": "x", "finish_reason": "bored"}', "bored"),
+        ('{"problem_id": "a", "text": "x", "finish_reason": ["stop"]}', "unknown finish_reason ['stop']"),
     ],
 )
 def test_a_bad_line(tmp_path: Path, line: str, complaint: str) -> None:
