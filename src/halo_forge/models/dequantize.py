@@ -73,18 +73,15 @@ def _unpack(gguf: Path, header: GGUFHeader, work: Path) -> None:
                 f"{gguf} cannot be unpacked by transformers {transformers.__version__}: {first_line(error)}; give the "
                 "directory that it was made from"
             ) from error
+    style = GgufPrompts(gguf, header, LlamaOptions(), SamplingSettings()).choice.style
     try:
         model.save_pretrained(work)
         tokenizer.save_pretrained(work)
         # The directory declares the template's end-of-turn token as EOS, so a base model would pass for a chat model.
-        if tokenizer.chat_template and _prompt_style(gguf, header) is PromptStyle.COMPLETION:
-            record_style(work, PromptStyle.COMPLETION)
+        if tokenizer.chat_template and style is PromptStyle.COMPLETION:
+            record_style(work, style)
     except SafetensorError as error:  # safetensors raises this instead of OSError
         raise OSError(errno.EIO, first_line(error)) from error
-
-
-def _prompt_style(gguf: Path, header: GGUFHeader) -> PromptStyle:
-    return GgufPrompts(gguf, header, LlamaOptions(), SamplingSettings()).choice.style
 
 
 def _load_model_and_tokenizer(gguf: Path, header: GGUFHeader, isolated: Path) -> tuple[Any, Any]:
