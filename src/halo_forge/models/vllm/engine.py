@@ -111,7 +111,7 @@ class VllmEngine:
         self.tokenizer = read_prompt_tokenizer(weights, settings, path)
         self.prompt_choice = self.tokenizer.prompt_choice
         engine_version = f"{_vllm_version()}, torch {torch.__version__}, {device} {dtype}{shown(user_options)}"
-        self.info = weights.info(path, name, source, "vllm", engine_version)
+        self.info = weights.info(name, source, "vllm", engine_version)
         self._process: VllmProcess | None = None
         length = int(self._arguments["max_model_len"])
         self.context = context_of(config) if length == _AUTO_LENGTH else length  # updated once vLLM has started
@@ -142,8 +142,7 @@ class VllmEngine:
             return
         assert self._process is not None
         remaining = itertools.chain([first], single_requests)
-        slots = int(self._arguments["max_num_seqs"])
-        yield from _VllmRequestPool(self, self._process, remaining, slots, cancel).samples()
+        yield from _VllmRequestPool(self, self._process, remaining, cancel).samples()
 
     def close(self) -> None:
         if self._process is not None:
@@ -190,14 +189,9 @@ class _VllmRequestPool(RequestPool):
     """Sends one iterable of requests to the vLLM process. Each request is for a single sample."""
 
     def __init__(
-        self,
-        engine: VllmEngine,
-        process: VllmProcess,
-        requests: Iterator[Request],
-        slots: int,
-        cancel: threading.Event,
+        self, engine: VllmEngine, process: VllmProcess, requests: Iterator[Request], cancel: threading.Event
     ) -> None:
-        super().__init__(requests, slots, cancel)
+        super().__init__(requests, engine.capabilities.lanes, cancel)
         self._engine = engine
         self._process = process
         self._tokenizer = engine.tokenizer
@@ -261,10 +255,9 @@ class _VllmRequestPool(RequestPool):
         if stopped and not has_eos and thinking.has_unfinished_thinking(tokenizer.whole_text(prompt, ids)):
             self._submit(request, prompt, stops=())  # a stop sequence has cut the thinking off, so start again
             return None
-        text = tokenizer.decode(prompt, ids[:-1] if has_eos else ids)
-        prefix = tokenizer.think_prefix(prompt)
-        if (cut := truncate_at_stop(prefix + text, stops)) is not None:
-            text, stopped = cut.removeprefix(prefix), True
+        text = tokenizer.whole_text(prompt, ids[:-1] if has_eos else ids)
+        if (cut := truncate_at_stop(text, stops)) is not None:
+            text, stopped = cut, True
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
 
     def _stop_after_code(self, request_id: int, ids: list[int]) -> Reply | None:
@@ -276,8 +269,7 @@ class _VllmRequestPool(RequestPool):
             return None
         del self._in_flight[request_id]
         self._process.send({"drop": [request_id]})
-        text = cut.removeprefix(tokenizer.think_prefix(prompt))
-        return tokenizer.to_reply(request, prompt, ids, text, program_end.finish_reason)
+        return tokenizer.to_reply(request, prompt, ids, cut, program_end.finish_reason)
 
 
 def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:
