@@ -65,9 +65,16 @@ from halo_forge.runs.learned import learned_by
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import FINGERPRINT, check_resumable, check_weights, open_run, stored_prompt_revision
+from halo_forge.runs.resume import (
+    FINGERPRINT,
+    check_resumable,
+    check_weights,
+    open_run,
+    started_run,
+    stored_prompt_revision,
+)
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
@@ -81,7 +88,6 @@ from halo_forge.types import Caveat, JSONObject, Problem, Sample, SampleKey, Sam
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
-from halo_forge.version import PROMPT_REVISION
 
 _WEIGHTS_WARNING = "weights_warning"  # a key in the stored description of the model
 _SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
@@ -107,7 +113,6 @@ class FromModel:
     _shown_plan: EpisodePlan | None = None  # the episode plan shown before the model was loaded
     _engine_reason: str | None = None  # why this engine was chosen, for the user
     _is_as_asked = True  # false if another engine or model stands in for the first choice
-    _keeps_stored_revision = False  # whether a resumed run keeps an older revision of the prompts
     _fim_note: Note | None = None  # says which fill-in-the-middle template is used
     _weights_note: Note | None = None  # says that a server's weights could not be verified
     _weights: Checkpoint | None = None  # if the model is a directory
@@ -115,6 +120,7 @@ class FromModel:
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
+        self._chooses_gap_limit = spec.max_tokens is None and chosen.problems.problems[0].suffix is not None
         spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
@@ -150,7 +156,7 @@ class FromModel:
         Returns the sampling settings, as far as they are known without the model.
         """
         spec, model, files = self._spec, self._model, RunFiles.of(output)
-        self._adopt_stored_revision(output)
+        self._adopt_stored_defaults(output)
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
         if not isinstance(model, ModelSource):  # a Python function
             return sampling
@@ -176,12 +182,12 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        self._adopt_stored_revision(self._result_file())
+        self._adopt_stored_defaults(self._result_file())
         self._engine = self._open_model(dry_run)
         try:
             self._is_open = True
             self.output = self._result_file()
-            if self._adopt_stored_revision(self.output):  # only now do we know a server's model name
+            if self._adopt_stored_defaults(self.output):  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
@@ -237,14 +243,17 @@ class FromModel:
         model = self._model
         return self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
 
-    def _adopt_stored_revision(self, output: Path) -> bool:
-        """Use the stored run's prompt revision, unless the user chose one. Returns whether the settings changed."""
-        if self._spec.fresh or self._spec.prompt_revision is not None:
+    def _adopt_stored_defaults(self, output: Path) -> bool:
+        """Keep the defaults with which the stored run was started. Returns whether the settings changed."""
+        if self._spec.fresh:
             return False
-        revision = stored_prompt_revision([output]) or PROMPT_REVISION
-        self._keeps_stored_revision = revision != PROMPT_REVISION
-        before, self._sampling = self._sampling, replace(self._sampling, prompt_revision=revision)
-        return revision != before.prompt_revision
+        before, usual = self._sampling, self._spec.sampling_settings()
+        revision = self._spec.prompt_revision or stored_prompt_revision([output]) or usual.prompt_revision
+        self._sampling = replace(before, prompt_revision=revision)
+        if self._chooses_gap_limit:  # the default depends on the problems, of which the stored run may have had others
+            limit = identity.as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
+            self._sampling = replace(self._sampling, max_tokens=limit if limit in GAP_LIMITS else usual.max_tokens)
+        return self._sampling != before
 
     def _report_engine_and_prompts(self) -> None:
         if self._engine_reason is not None:
@@ -254,8 +263,7 @@ class FromModel:
                 Note(f"note: {self._weights.path} has no tokenizer, and gets that of {self._weights.tokenizer}")
             )
         choice = with_name_warning(prompt_choice(self._engine), self._engine.info.source)
-        is_stored = self._keeps_stored_revision
-        for note in opening_notes.prompt_notes(choice, self._sampling, is_stored_revision=is_stored):
+        for note in opening_notes.prompt_notes(choice, self._sampling, self._spec.sampling_settings()):
             self._listener(note)
         if self._fim_note is not None:
             self._listener(self._fim_note)

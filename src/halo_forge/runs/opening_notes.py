@@ -30,10 +30,8 @@ def engine_note(opened_engine: Engine | Sampler, why: str, *, is_expected: bool 
     return Note(name + device + context)
 
 
-def prompt_notes(
-    choice: PromptChoice | None, settings: SamplingSettings, *, is_stored_revision: bool
-) -> Iterator[Note]:
-    """Notes on the chosen prompt style and why. `choice` is ``None`` if the engine does not report it."""
+def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: SamplingSettings) -> Iterator[Note]:
+    """Notes on the prompt style, if the engine reports one, and on `settings` that a `new` run would not have."""
     if choice is not None:
         thinking = ""
         if choice.thinking is not None:
@@ -42,8 +40,10 @@ def prompt_notes(
         yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:
             yield Note(f"WARNING: {choice.warning}", alarming=True)
-    if is_stored_revision:
+    if settings.prompt_revision != new.prompt_revision:
         yield kept_revision_note(settings.prompt_revision)
+    if settings.max_tokens != new.max_tokens:
+        yield Note(f"note: the stored run keeps --max-tokens {settings.max_tokens}; --fresh gives {new.max_tokens}")
 
 
 def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) -> Note:

@@ -36,6 +36,7 @@ from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
+from halo_forge.version import PROMPT_REVISION
 
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
 
@@ -97,13 +98,18 @@ def check_resumable(
         resumed_identity(files, as_stored, resumption.reconcile)
 
 
+def started_run(files: RunFiles) -> JSONObject:
+    """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
+    with store_errors(files.result):
+        stored = read_identity(files)
+        return {} if stored is None or _is_empty(files) else stored
+
+
 def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
-    """The revision of the prompts with which runs at these result files were started; ``None`` if none was."""
+    """The revision of the prompts with which to resume the runs at these result files; ``None`` if none was started."""
     for output in outputs:
-        files = RunFiles.of(output)
-        with store_errors(output):
-            if (stored := read_identity(files)) is not None and not _is_empty(files):
-                return prompt_revision_of(stored)
+        if revision := prompt_revision_of(started_run(RunFiles.of(output))):
+            return min(revision, PROMPT_REVISION)  # we lack the prompts of a newer version, so its run is refused
     return None
 
 
@@ -112,8 +118,7 @@ def check_weights(files: RunFiles, fingerprint: JSONObject) -> tuple[tuple[str, 
 
     Returns the difference that forbids resuming, if any, and a note for the user if the check is not conclusive.
     """
-    stored = read_identity(files)
-    if stored is None or _is_empty(files):
+    if not (stored := started_run(files)):
         return (), None
     before = as_object(stored.get("model")).get(FINGERPRINT)
     comparison = compare_fingerprints(dict(as_object(before)), fingerprint)

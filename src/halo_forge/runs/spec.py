@@ -52,6 +52,7 @@ from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 DEFAULT_SAMPLES = 20
 AGENT_MAX_TOKENS = 4096  # per reply, which may have to write a whole file
 ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
+GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SamplingSettings().max_tokens)  # both defaults of fill-in-the-middle
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is not valid")
 _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")

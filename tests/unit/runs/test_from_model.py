@@ -249,7 +249,7 @@ def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, mo
 @pytest.mark.parametrize(("thinking", "remark"), [(False, "; thinking is off as asked"), (None, "")])
 def test_the_note_on_the_prompts_names_thinking_only_if_the_model_has_it(thinking: bool | None, remark: str) -> None:
     choice, settings = PromptChoice(PromptStyle.CHAT, "why", thinking), SamplingSettings(thinking=False)
-    notes = opening_notes.prompt_notes(choice, settings, is_stored_revision=False)
+    notes = opening_notes.prompt_notes(choice, settings, settings)
     assert list(notes) == [Note(f"prompts: chat, because why{remark}")]
 
 
@@ -297,3 +297,28 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
     monkeypatch.setattr("halo_forge.tasks.registry.Tasks.set_up", lambda *_, **__: SetUp({"b": "no clone"}))
     assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
     assert run(fresh=True)[1].counts()[-1] == (2, 2, 2)
+
+
+@pytest.mark.parametrize(("first", "then", "kept", "default"), [(1, None, 64, 512), (None, 1, 512, 64)])
+def test_fill_in_the_middle_keeps_its_token_limit_with_other_problems(
+    first: int | None, then: int | None, kept: int, default: int
+) -> None:
+    solutions = {"a": "ok", "b": "ok\ntrue"}
+    write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in "ab"))
+    run(samples=1, limit=first)
+    assert plan(limit=then).runs[0].completion_tokens == (3 if then is None else 1) * kept
+
+    result, events = run(samples=1, limit=then)
+    assert result.setting("sampling", "max_tokens") == kept
+    assert f"note: the stored run keeps --max-tokens {kept}; --fresh gives {default}" in events.notes
+    assert refusal(run, limit=then, max_tokens=default) == other_run(
+        f"sampling.max_tokens: {kept} there, {default} now"
+    )
+
+
+def test_a_run_with_the_prompts_of_a_newer_version_is_not_resumed() -> None:
+    run(samples=1)
+    stored = read_json("r.run.json")
+    stored["sampling"]["prompt_revision"] = 99
+    write_lines("r.run.json", [stored])
+    assert refusal(run) == other_run(f"sampling.prompt_revision: 99 there, {PROMPT_REVISION} now")
