@@ -7,8 +7,8 @@ change their process, such as the Python API, use `halo_forge.runs.child` instea
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -36,6 +36,7 @@ from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, ignore
 
 PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
+_STOPPED_IN_LATER_TRY = f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"
 
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
@@ -56,14 +57,19 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
     source_class = FromModel if spec.samples_file is None else FromFile
     source = source_class(spec, chosen, listener, cancel)
     answered_ids = source.answered() if isinstance(source, FromFile) else None
-    with (
-        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids) as opened_judging,
-        source.open(),
-    ):
-        judging, learned = opened_judging, []
-        if isinstance(source, FromModel):
-            source.skip_failed_set_ups(judging)
-            judging, learned = source.drop_oversized_problems(judging), source.learned()
+    with ExitStack() as stack:
+        with _noting_a_stop(listener, lambda: "stopped before the run was started or resumed"):
+            judging = stack.enter_context(
+                open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids)
+            )
+            stack.enter_context(source.open())
+            learned = []
+            if isinstance(source, FromModel):
+                source.skip_failed_set_ups(judging)
+                judging, learned = source.drop_oversized_problems(judging), source.learned()
+            if cancel.is_set():  # opening an engine ignores it, and --fresh must not set a run aside after Ctrl-C
+                raise Cancelled("stopped")
+
         outputs = Outputs.declared(spec, source.output, judging.problems.problems)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
@@ -77,18 +83,16 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store, enabled=spec.hardware_metrics and has_unjudged)
             failure = None
-            try:
+            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {HOW_TO_RESUME}"):
                 if quotas is not None and isinstance(source, FromModel):
                     _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
                     covers_whole_run = _is_whole_run(store, source.scope, ignore)
                 else:
                     with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
                         failure = judge_all(judging, store, counts, work, listener, cancel)
-            except Cancelled:
-                listener(Note(f"stopped: {_describe_kept_work(store)}; {HOW_TO_RESUME}"))
-                raise
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
-                failure = _try_again(source, store, judging, listener)
+                with _noting_a_stop(listener, lambda: _STOPPED_IN_LATER_TRY):
+                    failure = source.try_again(store, judging)
             problems = with_learned_caveat(judging.problems, learned)
             if isinstance(source, FromModel):
                 problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store)))
@@ -149,11 +153,12 @@ def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, model: J
     return {**judging.settings(settings, spec.ks), "model": model, **prompts}
 
 
-def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: Listener) -> str | None:
+@contextmanager
+def _noting_a_stop(listener: Listener, message: Callable[[], str]) -> Iterator[None]:
     try:
-        return source.try_again(store, judging)
+        yield
     except Cancelled:
-        listener(Note(f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"))
+        listener(Note(message()))
         raise
 
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, JudgedDifferently, ModelError
+from halo_forge.models import registry
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.runs import publish
@@ -294,3 +295,22 @@ def test_the_returned_result_hides_the_home_directory_like_its_file(monkeypatch:
     result, _ = run()
     assert "~/x is missing" in result.model_dump_json()
     assert "/home/ada" not in result.model_dump_json()
+
+
+@pytest.mark.parametrize("is_early", [True, False])
+def test_a_stop_before_the_start_is_said_and_leaves_the_stored_run(
+    is_early: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run(samples=1)
+    before, cancel, events = files_in(), threading.Event(), Events()
+    open_script = registry.ENGINES["scripted"]
+
+    def stop_while_opening(request: registry.EngineRequest) -> object:
+        cancel.set()
+        return open_script(request)
+
+    monkeypatch.setitem(registry.ENGINES, "scripted", stop_while_opening)
+    if is_early:
+        cancel.set()
+    refusal(execute, spec(fresh=True), events, cancel, kind=Cancelled)
+    assert (events.notes, files_in()) == (["stopped before the run was started or resumed"], before)
