@@ -116,7 +116,6 @@ class FromModel:
     _fim_note: Note | None = None  # says which fill-in-the-middle template is used
     _weights_note: Note | None = None  # says that a server's weights could not be verified
     _weights: Checkpoint | None = None  # if the model is a directory
-    _weight_differences: tuple[str, ...] = ()  # how a server's weights differ from those of the stored run
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -469,8 +468,8 @@ class FromModel:
                 requested = with_earlier_model_hash(requested, files, self._gguf_file)
             if FINGERPRINT in requested["model"]:
                 changes, self._weights_note = check_weights(files, requested["model"][FINGERPRINT])
-        if self._spec.rejudge:  # rejudging needs no model, so `work` refuses other weights only if it must generate
-            self._weight_differences, changes = changes, ()
+        if changes and self._spec.rejudge and self.plan(judging.problems).completion_tokens == 0:
+            return requested, ()  # rejudging alone needs no model
         return requested, changes
 
     @contextlib.contextmanager
@@ -480,8 +479,6 @@ class FromModel:
         counts.already_generated = self._judgeable.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
         counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
-        if self._weight_differences and (counts.to_generate or self._spec.max_tries > 1):
-            raise different_run(store.files, list(self._weight_differences))
         if counts.to_generate or unjudged or not self.total:  # merge needs the files even if they are empty
             store.ensure_writable()
         if not self._is_announced:

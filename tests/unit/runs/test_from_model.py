@@ -36,6 +36,7 @@ from support.running import (
     plan,
     problem,
     read_json,
+    read_lines,
     refusal,
     run,
     spec,
@@ -140,7 +141,9 @@ def test_a_server_with_other_weights_can_only_be_judged_again(monkeypatch: pytes
     message = other_run("the server has other weights now: Ollama's digest of the model differs")
     assert refusal(plan, samples=1) == refusal(run, samples=1) == message
     assert run(samples=1, rejudge=True)[0].samples.total == 2
-    assert refusal(run, samples=2, rejudge=True) == message
+    for more in ({"samples": 2}, {"samples": 1, "tries": 2}):
+        assert refusal(plan, rejudge=True, **more) == refusal(run, rejudge=True, **more) == message
+    assert len(read_lines("r.samples.jsonl")) == 2  # a refused command keeps the verdicts
 
     engine.weights = {}
     assert run(samples=1)[1].notes[-1] == (
