@@ -508,13 +508,20 @@ class FromModel:
             yield from missing_requests([problem], self._judgeable.limit(problem.id) or 0, store)
 
     def _announce(self, store: RunStore, judging: Judging, counts: Counts) -> None:
-        self._is_announced = True
-        if self.total and not counts.to_generate and self._spec.max_tries == 1:
+        """Tell the user about the engine and the prompts, and the plan if anything is left to generate."""
+        run = self.plan(judging.problems, store)
+        self._is_announced, self._shown_plan = True, run.episodes
+        if self.total and not counts.to_generate and run.completion_tokens == 0:
             self._listener(opening_notes.nothing_generated_note(store, self.total))
         self._report_engine_and_prompts()
         if self._weights_note is not None:
             self._listener(self._weights_note)
-        self._announce_plan(store, judging.problems)
+
+        if run.completion_tokens != 0:
+            precision = self.workload(judging.problems).precision(judging.problems.name)
+            self._listener(Planned(DryRun((run,), (precision,))))
+            for warning in run.warnings:
+                self._listener(Note(f"WARNING: {warning}", alarming=True))
         if counts.to_generate and counts.already_generated:
             self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
 
@@ -558,15 +565,6 @@ class FromModel:
             cancel=self._cancel,
         )
         return self._solver.open(self._engine, session)
-
-    def _announce_plan(self, store: RunStore, problems: ProblemSet) -> None:
-        """Tell the user the plan and its warnings, if anything is left to generate."""
-        run = self.plan(problems, store)
-        self._shown_plan = run.episodes
-        if run.completion_tokens != 0:
-            self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
-            for warning in run.warnings:
-                self._listener(Note(f"WARNING: {warning}", alarming=True))
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""

@@ -119,3 +119,9 @@ def test_a_stop_in_a_later_try_keeps_the_first_and_the_model_is_loaded_again(mon
 
     result, _ = run(tries=2)
     assert (result.later_tries[2].samples, engine.loads) == (4, 2)
+
+
+def test_a_run_with_all_its_tries_says_that_nothing_is_generated() -> None:
+    run()
+    first_notes = [run(tries=2)[1].notes[0] for _ in range(2)]
+    assert [note.startswith("nothing is generated") for note in first_notes] == [False, True]
