@@ -20,6 +20,7 @@ from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.lines import decode_judged, intact_lines
+from halo_forge.store.reopening import is_refused
 from halo_forge.store.resume import StoredProgress
 from halo_forge.store.tries import read_tries
 from halo_forge.tasks.registry import kind_of
@@ -108,9 +109,12 @@ class Workload:
         if max_tries == 1 or not stored.judged:
             return settled
         first = scope.of(intact_lines(files.samples, decode_judged))
+        reopened = set()  # --retry-refused generates a refused try again, and all after it
         for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
+            if self.spec.retry_refused and is_refused(judged.sample):
+                reopened.add(judged.sample.key)
             last = max_tries if judged.verdict.passed else number  # a pass settles all later tries too
-            if judged.sample.error is None:
+            if judged.sample.error is None and judged.sample.key not in reopened:
                 settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
         return settled
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -24,6 +25,7 @@ from support.running import (
     refusal,
     run,
     spec,
+    write_answers,
     write_lines,
     write_problems,
 )
@@ -125,3 +127,15 @@ def test_a_run_with_all_its_tries_says_that_nothing_is_generated() -> None:
     run()
     first_notes = [run(tries=2)[1].notes[0] for _ in range(2)]
     assert [note.startswith("nothing is generated") for note in first_notes] == [False, True]
+
+
+@pytest.mark.parametrize(("file", "answers"), [("r.samples.jsonl", 3), ("r.tries/errors-2.samples.jsonl", 2)])
+def test_the_plan_counts_a_refused_try_that_is_asked_again_and_those_after_it(file: str, answers: int) -> None:
+    write_answers(a=[NO_CODE])
+    settings: dict[str, Any] = {"limit": 1, "samples": 1, "tries": 3, "max_tokens": 10}
+    run(**settings)
+    write_lines(file, [line | {"refusal": "No."} for line in read_lines(file)])
+    assert (plan(**settings).completion_tokens, plan(**settings, retry_refused=True).completion_tokens) == (
+        0,
+        10 * answers,
+    )
