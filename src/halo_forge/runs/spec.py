@@ -257,14 +257,18 @@ class RunSettings(ScoreSettings, frozen=True):
     def _check_agent_settings(self) -> Self:
         if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
             raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
-        if self.is_agent and (name := self._first_given(_NOT_FOR_AGENTS)):
-            advice = "leave it or --agent out" if self.agent else "leave it out, or add --no-agent"
-            raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
+        if self.is_agent:
+            reason = self._first_given(("agent", *AGENT_SETTINGS))
+            self._refuse_single_answer_settings(f"leave it or {option_of(str(reason))} out")
         if self.agent_program is not None and (name := self._first_given(_NOT_FOR_AGENT_PROGRAMS)):
             raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("an agent needs a chat; leave --prompt-style completion out")
         return self
+
+    def _refuse_single_answer_settings(self, advice: str) -> None:
+        if name := self._first_given(_NOT_FOR_AGENTS):
+            raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
 
     def _first_given(self, names: Sequence[str]) -> str | None:
         given = self.given()
@@ -372,8 +376,9 @@ class RunSpec(RunSettings, frozen=True):
             return self._for_fim(problems)
         if self.fim_template is not None:
             raise UserError("--fim-template is for problems with a suffix, and these have none; leave it out")
-        is_scripted = str(self.model).startswith("scripted:")  # a scripted model replays answers, and can't be an agent
+        is_scripted = str(self.model).startswith(SCRIPTED)  # a scripted model replays answers, and can't be an agent
         if self.agent is None and not is_scripted and any(problem.needs_agent for problem in problems):
+            self._refuse_single_answer_settings("leave it out, or add --no-agent")
             return RunSpec(**{**dict(self), "agent": True})
         return self
 

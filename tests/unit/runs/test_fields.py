@@ -110,6 +110,7 @@ def test_a_range_includes_its_ends() -> None:
         ({"protocol": "evalplus", "samples": 2}, "--protocol evalplus is greedy, so all samples"),
         ({"agent": False, "max_steps": 1}, "--max-steps is for an agent, so it can't be combined with --no-agent"),
         ({"agent": True, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --agent out"),
+        ({"max_steps": 1, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --max-steps out"),
         (
             {"agent_program": "x", "system_prompt": "y"},
             "an agent program has its own prompts and tools; leave --system-prompt",
@@ -153,3 +154,4 @@ def test_problems_that_need_an_agent_get_one_unless_the_user_or_the_model_rules_
     problems: Any = [SimpleNamespace(suffix=None, needs_agent=True)]
     choices: list[dict[str, Any]] = [{}, {"agent": False}, {"model": "scripted:m"}]
     assert [spec(**settings).for_problems(problems).agent for settings in choices] == [True, False, None]
+    assert refusal(spec(tries=2).for_problems, problems).endswith("not for an agent; leave it out, or add --no-agent")
