@@ -65,6 +65,7 @@ _NOT_FOR_FIM = (
     "stop_after_code",
 )  # fmt: skip
 _NOT_FOR_AGENT_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
+_NOT_FOR_FUNCTIONS = ("protocol", "sampling", "engine", "engine_option", "request_field", "concurrency")
 _CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
@@ -349,7 +350,7 @@ class RunSpec(RunSettings, frozen=True):
     def _check_function(self) -> None:
         if inspect.iscoroutinefunction(self.model):
             raise UserError("the model's function is async; give a plain one that returns the answer's text")
-        engine_settings = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
+        engine_settings = (*_NOT_FOR_FUNCTIONS, *self._given_sampling())
         for name in self.given():
             if name in engine_settings and name not in ("system_prompt", "prompt_revision"):
                 raise UserError(f"{option_of(name)} cannot be applied to a model that is a function; leave it out")

@@ -115,6 +115,7 @@ def test_a_range_includes_its_ends() -> None:
             {"agent_program": "x", "system_prompt": "y"},
             "an agent program has its own prompts and tools; leave --system-prompt",
         ),
+        ({"model": str, "request_field": "a=1"}, "--request-field cannot be applied to a model that is a function"),
         *(
             ({"model": str, name: value}, f"--{name} cannot be applied to a model that is a function")
             for name, value in {"seed": 1, "engine": "vllm", "concurrency": 2, "sampling": "model"}.items()
