@@ -7,7 +7,6 @@ The specs themselves are in `halo_forge.runs.spec`.
 from __future__ import annotations
 
 import json
-import math
 import os
 import re
 import shlex
@@ -140,7 +139,8 @@ def path_or_rows(value: Any) -> Any:
 def _json_row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
         raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
-    nan_keys = {key for key, cell in row.items() if isinstance(cell, float) and math.isnan(cell)}  # pandas' empty cell
+    # pandas has NaN in an empty cell, or NaT in a column of dates. Only these differ from themselves.
+    nan_keys = {key for key, cell in row.items() if isinstance(cell, float | date) and cell != cell}
     non_empty_cells = {key: cell for key, cell in row.items() if cell is not None and key not in nan_keys}
     try:
         return json.loads(json.dumps(non_empty_cells, default=_as_json_value))

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Annotated, Any
 
 import numpy as np
+import pandas as pd
 import pytest
 
 from halo_forge.errors import pip_install
@@ -156,3 +157,8 @@ def test_problems_that_need_an_agent_get_one_unless_the_user_or_the_model_rules_
     choices: list[dict[str, Any]] = [{}, {"agent": False}, {"model": "scripted:m"}]
     assert [spec(**settings).for_problems(problems).agent for settings in choices] == [True, False, None]
     assert refusal(spec(tries=2).for_problems, problems).endswith("not for an agent; leave it out, or add --no-agent")
+
+
+def test_an_empty_date_of_a_data_frame_is_left_out() -> None:
+    frame = pd.DataFrame([{"id": "a", "date": pd.Timestamp("2025-01-02")}, {"id": "b"}])
+    assert fields.path_or_rows(frame) == ({"id": "a", "date": "2025-01-02T00:00:00"}, {"id": "b"})
