@@ -166,7 +166,7 @@ def several(value: object) -> Any:
 def comma_separated(value: object) -> list[str]:
     """The parts of ``"1,5"``, ``[1, 5]`` or ``1``, as texts."""
     is_list = isinstance(value, Iterable) and not isinstance(value, str)
-    return [str(part) for part in several(value)] if is_list else str(value).split(",")
+    return [str(part).strip() for part in (several(value) if is_list else str(value).split(","))]
 
 
 def parse_ks(value: object) -> tuple[int, ...]:

@@ -156,7 +156,7 @@ class LoraSettings(Settings, frozen=True):
 
 
 def _parse_columns(given: Any) -> tuple[str, ...]:
-    return tuple(name.strip().lower() for name in comma_separated(given))
+    return tuple(name.lower() for name in comma_separated(given))
 
 
 class SftSettings(LoraSettings, frozen=True):

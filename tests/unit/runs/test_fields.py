@@ -53,7 +53,7 @@ def test_values_are_normalised() -> None:
 
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fields, "find_spec", {"mlflow": "installed"}.get)
-    assert fields.check_trackers("mlflow,mlflow") == ("mlflow",)
+    assert fields.check_trackers("mlflow, mlflow") == ("mlflow",)
     assert refusal(fields.check_trackers, ["mlflow", "wandb", "trackio"]) == (
         f"--track wandb: not installed; run: {pip_install('halo-forge[wandb,trackio]')}, or leave it out"
     )
