@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, replace
+from itertools import takewhile
 from typing import Any
 
 from halo_forge.models.base import GGUF_ENGINES, Placement
@@ -24,7 +25,7 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers.config import read_record
 
 FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
-_VERSION = re.compile(r"(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8"
+_VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
 # Earlier versions recorded Ollama as "unknown" if its model came from another registry, so both labels are ignored.
 _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 _VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
@@ -132,7 +133,9 @@ def generation_settings(settings: JSONObject) -> JSONObject:
         keys = ("engine", "sha256", "config_sha256") if model.get("sha256") else ("engine", "name")
         # Versions may change within a run, but the rest must not: "cpu float32" in "4.57, torch 2.8, cpu float32".
         parts = str(model.get("engine_version")).split(_VERSION_SEPARATOR)[0].split(", ")
-        runtime = [part for part in parts if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
+        software = list(takewhile(lambda part: "=" not in part, parts))
+        runtime = [part for part in software if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
+        runtime += parts[len(software) :]  # the engine's options, whose values may look like versions
         model = {**{key: model.get(key) for key in keys}, "runs as": runtime}
         if model["engine"] in GGUF_ENGINES:  # treat the llama.cpp builds as one, since `auto` may switch them
             model["engine"] = GGUF_ENGINES[0]

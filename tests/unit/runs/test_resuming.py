@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -186,6 +187,18 @@ def test_the_prompts_hash_covers_what_reaches_the_model(change: dict[str, Any], 
         ({"sha256": None}, {"sha256": None, "name": "n"}, ['model.name: "m" there, "n" now']),
         ({}, {"config_sha256": "c"}, ['model.config_sha256: null there, "c" now']),
         ({}, {"engine": "vllm"}, ['model.engine: "llamacpp" there, "vllm" now']),
+        *(
+            (
+                {"engine_version": f"1.0, {there}"},
+                {"engine_version": f"1.1, {now}"},
+                [f"model.runs as: {json.dumps(there.split(', '))} there, {json.dumps(now.split(', '))} now"],
+            )
+            for there, now in (
+                ("hf_overrides={'rope_theta': 10}", "hf_overrides={'rope_theta': 20}"),
+                ("sizes=[1, 2]", "sizes=[1, 3]"),
+                ("config.ini 1a2b3c4d", "config.ini 5e6f7a8b"),
+            )
+        ),
         ({"engine_version": "server: unknown"}, {"engine_version": "server: Ollama"}, []),
         (
             {"engine_version": "4.57, cpu float32, then 5, cuda float16"},
