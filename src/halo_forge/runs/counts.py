@@ -56,7 +56,7 @@ class Counts:
     """
 
     total: int
-    to_generate: int
+    to_generate: int = 0
     scope: Scope | None = None
     groups: Mapping[str, str] = field(default_factory=dict)
     try_number: int = 1

@@ -72,8 +72,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
 
         outputs = Outputs.declared(spec, source.output, judging.problems.problems)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
-        groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
-        counts = Counts(total=source.total, to_generate=0, scope=source.scope, groups=groups)
+        counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = quotas is not None or _is_whole_run(store, source.scope, listener)
@@ -131,7 +130,7 @@ def _draw_rounds(
         is_measuring = False
         for number, quota in enumerate(map(Quota, quotas(store, judging.problems.problems)), 1):
             source.start_round(quota)
-            counts = Counts(total=source.total, to_generate=0, scope=quota)
+            counts = Counts(source.total, scope=quota)
             for judged in store.read_judged():
                 counts.resumed(judged.sample.key, judged.verdict.outcome, judged.verdict.wall_s)
             if counts.already_judged == counts.total:

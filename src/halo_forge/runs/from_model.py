@@ -98,8 +98,8 @@ class FromModel:
 
     Attributes:
         scope: the stored samples that the result covers.
-        wanted: the number of requested samples.
-        total: the number of samples to generate. It excludes those of problems that cannot be judged.
+        judgeable: the samples to generate. It excludes those of problems that cannot be judged.
+        wanted, total: the number of samples in `scope`, and in `judgeable`.
         output: the result file. Like the engine, it is known once the model is open.
     """
 
@@ -131,10 +131,10 @@ class FromModel:
 
     def _set_problems(self, chosen: ChosenProblems) -> None:
         spec, problems, self._chosen = self._spec, chosen.problems.problems, chosen
-        self._judgeable = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
+        self.judgeable = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
-        self.total = spec.samples_each * len(self._judgeable.problems)
+        self.total = spec.samples_each * len(self.judgeable.problems)
 
     def _check_overrides(self) -> None:
         """Tell the user if some problems override the run's sampling settings, and refuse a conflict with --greedy."""
@@ -198,7 +198,7 @@ class FromModel:
 
     def skip_failed_set_ups(self, judging: Judging) -> None:
         """Generate nothing for a problem whose set-up failed. One with stored samples stays, to keep its verdicts."""
-        faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self._judgeable.problems}
+        faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self.judgeable.problems}
         for problem_id, fault in faults.items():
             self._listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
         if faults and not self._spec.fresh:
@@ -475,10 +475,10 @@ class FromModel:
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the stored texts that wait for a verdict, and a function that generates the missing ones."""
-        unjudged = self._judgeable.count(store.waiting_keys)
-        counts.already_generated = self._judgeable.count(store.judged_keys) + unjudged
+        unjudged = self.judgeable.count(store.waiting_keys)
+        counts.already_generated = self.judgeable.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
-        counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
+        counts.endings.update(ending for key, ending in store.endings.items() if self.judgeable.has(key))
         if counts.to_generate or unjudged or not self.total:  # merge needs the files even if they are empty
             store.ensure_writable()
         if not self._is_announced:
@@ -491,21 +491,21 @@ class FromModel:
                 self._load(store)
                 counts.outage_s = lambda: outage_s(self._engine)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
-                problems = [problem for problem in judging.problems.problems if problem.id in self._judgeable.problems]
+                problems = [problem for problem in judging.problems.problems if problem.id in self.judgeable.problems]
                 generate = partial(generate_requested, sampler, self._missing(problems, store), self._cancel)
                 generate = partial(warn_on_truncated_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._start_generating, store, judging, generate)
-            backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
+            backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
 
     def start_round(self, quota: Quota) -> None:
         """Let the next `work` bring each problem to its number of samples. The result's `scope` stays as it is."""
-        self._judgeable, self.total = quota, sum(quota.problems.values())
+        self.judgeable, self.total = quota, sum(quota.problems.values())
 
     def _missing(self, problems: Iterable[Problem], store: RunStore) -> Iterator[GenerationRequest]:
         for problem in problems:
-            yield from missing_requests([problem], self._judgeable.limit(problem.id) or 0, store)
+            yield from missing_requests([problem], self.judgeable.limit(problem.id) or 0, store)
 
     def _announce(self, store: RunStore, judging: Judging, counts: Counts) -> None:
         """Tell the user about the engine and the prompts, and the plan if anything is left to generate."""
@@ -578,7 +578,7 @@ class FromModel:
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
                 outage = partial(outage_s, self._engine)
                 later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
-                return later.run(self._judgeable.of(store.read_judged()), self._spec.max_tries)
+                return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
 

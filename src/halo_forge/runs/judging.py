@@ -264,6 +264,7 @@ def judge_all(
     digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
     counts.started = time.monotonic()  # restart the clock, so that loading the model is not counted
     counts.is_busy = lambda: judging.sandbox.is_busy
+    counts.groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
     counts.activities = judging.tasks.activities
     dedup_digest = digest if judges_by_program(judging.verifier) else None
     pipeline = Pipeline(verifier, problems_by_id, store, counts, judging.workers, cancel, dedup_digest, work.history)

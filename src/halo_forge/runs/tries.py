@@ -79,7 +79,7 @@ class LaterTries:
         return None
 
     def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
-        counts = Counts(total=len(failures), to_generate=0, try_number=number, outage_s=self.outage_s)
+        counts = Counts(len(failures), try_number=number, outage_s=self.outage_s)
         for stored in store.read_judged():
             if stored.sample.key in failures:
                 counts.resumed(stored.sample.key, stored.verdict.outcome, stored.verdict.wall_s)

@@ -200,8 +200,9 @@ def test_samples_without_a_verdict_are_counted_apart_with_their_reason(monkeypat
 
 def test_problems_of_a_group_count_as_one_observation(monkeypatch: pytest.MonkeyPatch) -> None:
     change_problems(monkeypatch, a={"group": "g"}, b={"group": "g"})
-    result, events = run()
-    assert events.of(Progress)[-1].standing.pass_at_1.low is None  # one observation has no interval
+    write_answers(a=[WRONG], b=[WRONG])
+    result, events = run(tries=2)
+    assert {event.standing.pass_at_1.low for event in events.of(Progress)} == {None}  # one observation has no interval
     assert result.intervals.pass_at_k[1] is None
 
 
@@ -314,3 +315,13 @@ def test_a_stop_before_the_start_is_said_and_leaves_the_stored_run(
         cancel.set()
     refusal(execute, spec(fresh=True), events, cancel, kind=Cancelled)
     assert (events.notes, files_in()) == (["stopped before the run was started or resumed"], before)
+
+
+def test_progress_leaves_out_the_stored_samples_of_a_problem_that_cannot_be_judged(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    run(limit=1)
+    change_problems(monkeypatch, a={"fault": "its package is gone"})
+    result, events = run(hardware_metrics=True)
+    assert events.counts() == [(2, 0, 0), (2, 2, 2)]
+    assert result.hardware is not None
