@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from halo_forge.models.base import SamplingSettings
 from halo_forge.types import FinishReason, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.thinking import advised_budget, has_unfinished_thinking
@@ -14,15 +13,15 @@ _MIN_CUT_SHARE = 0.25  # and only if they are at least this fraction of the samp
 
 
 def warn_on_truncated_thinking(
-    generate: Callable[[], Iterator[Sample]], settings: SamplingSettings, listener: Listener
+    generate: Callable[[], Iterator[Sample]], limit: int, listener: Listener
 ) -> Iterator[Sample]:
-    """Yield from `generate()`, and tell `listener` once if many samples reach the token limit while they think."""
+    """Yield from `generate()`, and tell `listener` once if many samples reach the token `limit` while they think."""
     cut = 0  # the number of samples that were truncated while thinking
     has_warned = False
     for seen, sample in enumerate(generate(), 1):
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
-            has_warned, limit = True, settings.max_total_tokens
+            has_warned = True
             what = f"{cut} of the first {seen} samples used up their {limit} tokens while thinking"
             advice = f"stop with Ctrl-C, and add --think-budget {advised_budget(limit)} --fresh"
             listener(Note(f"{what}, and count as failures; {advice}", alarming=True))

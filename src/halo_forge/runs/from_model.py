@@ -10,7 +10,7 @@ import contextlib
 import json
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
@@ -492,9 +492,9 @@ class FromModel:
                 counts.outage_s = lambda: outage_s(self._engine)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 problems = [problem for problem in judging.problems.problems if problem.id in self.judgeable.problems]
-                generate = partial(generate_requested, sampler, self._missing(problems, store), self._cancel)
-                generate = partial(warn_on_truncated_thinking, generate, self._sampling, self._listener)
-                generate = partial(self._start_generating, store, judging, generate)
+                generate = partial(self._generate, store, judging, sampler, self._missing(problems, store))
+                limit = longest_answer(problems, self._sampling)
+                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
@@ -569,12 +569,8 @@ class FromModel:
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
         try:
-            with self._open_solver(store, judging, Counts(self.total, to_generate=self.total)) as sampler:
-
-                def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
-                    answers = partial(generate_requested, sampler, requests, self._cancel)
-                    return self._start_generating(store, judging, answers)
-
+            with self._open_solver(store, judging, Counts(self.total)) as sampler:
+                generate = partial(self._generate, store, judging, sampler)
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
                 outage = partial(outage_s, self._engine)
                 later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
@@ -582,10 +578,10 @@ class FromModel:
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
 
-    def _start_generating(
-        self, store: RunStore, judging: Judging, generate: Callable[[], Iterator[Sample]]
+    def _generate(
+        self, store: RunStore, judging: Judging, sampler: Sampler, requests: Iterable[GenerationRequest]
     ) -> Iterator[Sample]:
-        """Record the engine's version in the stored run, and return the samples that `generate` yields.
+        """Record the engine's version in the stored run, and generate the requested samples.
 
         If the model runs on this machine's CPUs, judging gets a lower priority during generation. An agent's commands
         keep their priority, because the model waits for them.
@@ -593,6 +589,8 @@ class FromModel:
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         if (warning := self._weights_warning) is not None:  # it stays true if the server gets its old weights back
             store.update_identity({**store.identity, "model": {**store.identity["model"], _WEIGHTS_WARNING: warning}})
+
+        generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
         return judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 

@@ -9,7 +9,6 @@ from types import SimpleNamespace
 import pytest
 
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
@@ -107,7 +106,7 @@ def test_thinking_that_uses_up_the_tokens_is_reported_once(answered: int, warned
     def generate() -> Iterator[Sample]:
         yield from samples
 
-    assert list(warn_on_truncated_thinking(generate, SamplingSettings(max_tokens=64), events)) == samples
+    assert list(warn_on_truncated_thinking(generate, 64, events)) == samples
     assert events.alarms == [
         f"{warned} samples used up their 64 tokens while thinking, and count as failures; stop with Ctrl-C, and add "
         f"--think-budget {advised_budget(64)} --fresh"

@@ -325,3 +325,11 @@ def test_a_run_with_the_prompts_of_a_newer_version_is_not_resumed() -> None:
     stored["sampling"]["prompt_revision"] = 99
     write_lines("r.run.json", [stored])
     assert refusal(run) == other_run(f"sampling.prompt_revision: 99 there, {PROMPT_REVISION} now")
+
+
+def test_the_early_warning_on_thinking_names_the_problems_own_limit() -> None:
+    write_problems("a", max_tokens=9000)
+    write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
+    (warning,) = run(samples=4)[1].alarms
+    assert "their 9000 tokens" in warning
+    assert warning.endswith("add --think-budget 18000 --fresh")
