@@ -24,7 +24,6 @@ from halo_forge.models.base import (
     Engine,
     GenerationRequest,
     LoadsModel,
-    ModelInfo,
     Placement,
     Sampler,
     ServesWeights,
@@ -84,7 +83,7 @@ from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import OnVerdict, Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject, Problem, Sample, SampleKey, SampleKeys, SamplingOverrides
+from halo_forge.types import Caveat, JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
@@ -238,10 +237,6 @@ class FromModel:
     def _result_file(self) -> Path:
         return result_file(self._spec.output, self._chosen.run_name(self._name))
 
-    def _open_model(self, dry_run: bool) -> Engine | Sampler:
-        model = self._model
-        return self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
-
     def _adopt_stored_defaults(self, output: Path) -> bool:
         """Keep the defaults with which the stored run was started. Returns whether the settings changed."""
         if self._spec.fresh:
@@ -352,17 +347,12 @@ class FromModel:
         """
         if self._spec.model_name:
             return self._spec.model_name
-        if self._is_open:
-            name = self._engine.info.name
+        if not isinstance(self._model, ModelSource):
+            name = "function"
         else:
-            name = self._model.name if isinstance(self._model, ModelSource) else "function"
+            name = self._engine.info.name if self._is_open else self._model.name
         agent = self._solver.agent
         return name if agent is None or agent.program is None else f"{name} in {agent.program}"
-
-    @property
-    def _info(self) -> ModelInfo:
-        """The engine's description of the model. Episodes are never deterministic, because command output varies."""
-        return self._engine.info if self._solver.agent is None else replace(self._engine.info, deterministic=False)
 
     def _open_function(self, function: ModelFunction) -> Engine:
         # A function does its own sampling, so only a setting that --greedy implies is known.
@@ -370,8 +360,11 @@ class FromModel:
         self._sampling = replace(self._sampling, left_to_server=unknown_settings)
         return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
-    def _open_engine(self, source: ModelSource, dry_run: bool) -> Engine | Sampler:
-        spec, problems = self._spec, self._chosen.problems.problems
+    def _open_model(self, dry_run: bool) -> Engine | Sampler:
+        spec, source, problems = self._spec, self._model, self._chosen.problems.problems
+        if not isinstance(source, ModelSource):
+            return self._open_function(source)
+
         if spec.model_name is not None:
             source = replace(source, name=spec.model_name)
         source = download_model(source, self._listener, self._cancel)
@@ -434,7 +427,9 @@ class FromModel:
         return info | self._prompt_identity()
 
     def _model_facts(self) -> JSONObject:
-        facts = asdict(self._info)
+        facts = asdict(self._engine.info)
+        if self._solver.agent is not None:  # the output of its commands varies
+            facts["deterministic"] = False
         stages = list(facts.pop("stages"))
         return facts | ({"stages": stages} if stages else {})
 
@@ -491,9 +486,8 @@ class FromModel:
                 self._load(store)
                 counts.outage_s = lambda: outage_s(self._engine)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
-                problems = [problem for problem in judging.problems.problems if problem.id in self.judgeable.problems]
-                generate = partial(self._generate, store, judging, sampler, self._missing(problems, store))
-                limit = longest_answer(problems, self._sampling)
+                generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
+                limit = longest_answer(judging.problems.problems, self._sampling)
                 generate = partial(warn_on_truncated_thinking, generate, limit, self._listener)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
@@ -503,9 +497,10 @@ class FromModel:
         """Let the next `work` bring each problem to its number of samples. The result's `scope` stays as it is."""
         self.judgeable, self.total = quota, sum(quota.problems.values())
 
-    def _missing(self, problems: Iterable[Problem], store: RunStore) -> Iterator[GenerationRequest]:
-        for problem in problems:
-            yield from missing_requests([problem], self.judgeable.limit(problem.id) or 0, store)
+    def _missing(self, problems: ProblemSet, store: RunStore) -> Iterator[GenerationRequest]:
+        for problem in problems.problems:
+            if problem.id in self.judgeable.problems:
+                yield from missing_requests([problem], self.judgeable.limit(problem.id) or 0, store)
 
     def _announce(self, store: RunStore, judging: Judging, counts: Counts) -> None:
         """Tell the user about the engine and the prompts, and the plan if anything is left to generate."""
