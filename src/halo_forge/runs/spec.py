@@ -13,7 +13,7 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import fields, replace
+from dataclasses import fields
 from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import AfterValidator, field_validator, model_validator
@@ -45,7 +45,7 @@ from halo_forge.runs.fields import (
     several,
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
-from halo_forge.types import Feedback, Limits, Prices, Problem, PromptStyle
+from halo_forge.types import Feedback, LimitOverrides, Limits, Prices, Problem, PromptStyle
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSettings
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -102,16 +102,11 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
         """Whether ``cluster`` names a Ray cluster, rather than judge servers (a URL or ``@FILE``)."""
         return self.cluster is not None and not (is_url(self.cluster) or self.cluster.startswith("@"))
 
-    def limits(self, default: Limits) -> Limits:
-        """The `default` limits, overridden by the user's."""
-        given: dict[str, Any] = {"cpu_s": self.time_limit, "memory_mb": self.memory_limit}
-        return replace(default, **{name: value for name, value in given.items() if value is not None})
-
     def judge_config(self, default_limits: Limits | None = None) -> JudgeConfig:
         """The configuration of the judge. `default_limits` are those of a problem set or a protocol."""
         return JudgeConfig(
             **{name: getattr(self, name) for name in VERDICT_SETTINGS},
-            limits=self.limits(Limits() if default_limits is None else default_limits),
+            limits=LimitOverrides(self.time_limit, self.memory_limit).apply(default_limits or Limits()),
             python=None if self.python is None else str(self.python),
             sandbox=self.sandbox,
             unsafe=self.unsafe,
@@ -236,21 +231,13 @@ class RunSettings(ScoreSettings, frozen=True):
         return self
 
     @model_validator(mode="after")
-    def _feedback_needs_tries(self) -> Self:
+    def _check_tries(self) -> Self:
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2")
-        return self
-
-    @model_validator(mode="after")
-    def _tries_need_a_chat(self) -> Self:
         harness = self.harness
-        if harness is not None and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION):
-            option = f"--protocol {self.protocol}"
-        elif self.prompt_style is PromptStyle.COMPLETION:
-            option = "--prompt-style completion"
-        else:
-            return self
-        if self.max_tries > 1:
+        protocol_has_no_chat = harness and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION)
+        if self.max_tries > 1 and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
+            option = f"--protocol {self.protocol}" if protocol_has_no_chat else "--prompt-style completion"
             raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
         return self
 

@@ -46,7 +46,7 @@ def test_values_are_normalised() -> None:
     assert (fields.parse_ks("5,1,5"), fields.parse_ks(3)) == ((5, 1), (3,))
     assert fields.expand_user_path("scripted:~/m") == f"scripted:{Path.home()}/m"
     assert (spec(shard="01/1").shard, fields.Shard.parse("3/100000")) == ("1/1", (3, 100_000))
-    assert spec(time_limit=2).limits(Limits(memory_mb=99)) == Limits(cpu_s=2, memory_mb=99)
+    assert spec(time_limit=2).judge_config(Limits(memory_mb=99)).limits == Limits(cpu_s=2, memory_mb=99)
     assert spec(python="env/bin/python").judge_config(Limits(cpu_s=9)).python == "env/bin/python"
     assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
 
