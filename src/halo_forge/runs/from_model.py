@@ -78,7 +78,7 @@ from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
-from halo_forge.store.files import has_content, store_errors
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import OnVerdict, Quota, StoredProgress, peek
@@ -163,8 +163,8 @@ class FromModel:
         if model.path is not None and not model.path.exists():
             raise ModelError(f"there is no file {model.path}")
         # With --sampling model, the settings are not known yet, so they can't be compared with the stored ones.
-        stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
-        if stored is not None and has_content(files.samples):
+        stored = None if spec.fresh or spec.sampling == "model" else started_run(files)
+        if stored:
             if step_limit.raises_limit(stored, spec):
                 step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_flags()})
                 stored = step_limit.with_limit(stored, spec.max_steps)
@@ -267,8 +267,7 @@ class FromModel:
         fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
         if fallback_request is None or fallback_request.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
             return
-        with store_errors(self.output):
-            stored = read_identity(RunFiles.of(self.output)) or {}
+        stored = started_run(RunFiles.of(self.output))
         if identity.as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
             self._change_engine(fallback_request, "the stored run has it")
 
