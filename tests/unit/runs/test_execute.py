@@ -317,7 +317,7 @@ def test_a_stop_before_the_start_is_said_and_leaves_the_stored_run(
     assert (events.notes, files_in()) == (["stopped before the run was started or resumed"], before)
 
 
-def test_progress_leaves_out_the_stored_samples_of_a_problem_that_cannot_be_judged(
+def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     run(limit=1)

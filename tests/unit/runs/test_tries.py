@@ -66,7 +66,8 @@ def test_only_failures_get_another_try_and_see_the_tries_before() -> None:
 
     chats.clear()
     again, events = run(model=model, samples=1, tries=4)
-    assert (again.pass_after_tries, events.notes, chats) == (result.pass_after_tries, [], {})
+    assert (again.pass_after_tries, chats) == (result.pass_after_tries, {})
+    assert [note.partition(":")[0] for note in events.notes] == ["nothing is generated"]
 
 
 def test_tries_can_be_added_to_a_finished_run() -> None:
