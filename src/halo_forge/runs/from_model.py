@@ -462,7 +462,7 @@ class FromModel:
                 requested = with_earlier_model_hash(requested, files, self._gguf_file)
             if FINGERPRINT in requested["model"]:
                 changes, self._weights_note = check_weights(files, requested["model"][FINGERPRINT])
-        if changes and self._spec.rejudge and self.plan(judging.problems).completion_tokens == 0:
+        if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
             return requested, ()  # rejudging alone needs no model
         return requested, changes
 
@@ -476,7 +476,7 @@ class FromModel:
         if counts.to_generate or unjudged or not self.total:  # merge needs the files even if they are empty
             store.ensure_writable()
         if not self._is_announced:
-            self._announce(store, judging, counts)
+            self._announce(store, counts)
         with contextlib.ExitStack() as stack:
             # Record the settings that a server refused, even if the run ends early.
             stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._engine)))
@@ -501,9 +501,10 @@ class FromModel:
             if problem.id in self.judgeable.problems:
                 yield from missing_requests([problem], self.judgeable.limit(problem.id) or 0, store)
 
-    def _announce(self, store: RunStore, judging: Judging, counts: Counts) -> None:
+    def _announce(self, store: RunStore, counts: Counts) -> None:
         """Tell the user about the engine and the prompts, and the plan if anything is left to generate."""
-        run = self.plan(judging.problems, store)
+        problems = self._chosen.problems
+        run = self.plan(problems, store)
         self._is_announced, self._shown_plan = True, run.episodes
         if self.total and not counts.to_generate and run.completion_tokens == 0:
             self._listener(opening_notes.nothing_generated_note(store, self.total))
@@ -512,8 +513,7 @@ class FromModel:
             self._listener(self._weights_note)
 
         if run.completion_tokens != 0:
-            precision = self.workload(judging.problems).precision(judging.problems.name)
-            self._listener(Planned(DryRun((run,), (precision,))))
+            self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
             for warning in run.warnings:
                 self._listener(Note(f"WARNING: {warning}", alarming=True))
         if counts.to_generate and counts.already_generated:
