@@ -350,9 +350,10 @@ class RunSpec(RunSettings, frozen=True):
         required_samples += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
         for name, k, option in required_samples:
             if k > count:
-                advice = f"raise it or lower {option}"
+                advice = f"leave --greedy out, or lower {option}" if self.greedy else f"raise it or lower {option}"
                 raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; {advice}")
-        if self.protocol and count > 1 and self.temperature is None and self.sampling_settings().temperature == 0:
+        has_protocols_temperature = self.protocol and self.temperature is None and self.sampling != "model"
+        if has_protocols_temperature and count > 1 and self.sampling_settings().temperature == 0:
             raise UserError(
                 f"--protocol {self.protocol} is greedy, so all samples of a problem are the same; leave --samples "
                 "out, or add --temperature"

@@ -102,6 +102,7 @@ def test_a_range_includes_its_ends() -> None:
         *(({"shard": text}, f"--shard '{text}': give") for text in ("0/1", "2/1", "1/x", "x/1", "1/100001")),
         ({"unsafe": True, "sandbox": "strict"}, "--unsafe and --sandbox strict contradict each other"),
         ({"price_cached": 1}, "--price-cached needs the other prices"),
+        ({"greedy": True, "k": 2}, "pass@2 needs 2 samples a problem and --samples is 1; leave --greedy out, or lower"),
         ({"greedy": True, "samples": 2}, "--greedy gives every problem the same single sample"),
         ({"thinking": True, "reasoning_effort": "none"}, "--thinking on contradicts --reasoning-effort none; leave"),
         ({"thinking": False, "reasoning_effort": "low"}, "--thinking off contradicts --reasoning-effort low; leave"),
@@ -130,6 +131,7 @@ def test_a_mistake_is_explained(settings: dict[str, Any], message: str) -> None:
 def test_settings_that_only_seem_to_conflict_are_accepted() -> None:
     assert spec(model=str, system_prompt="x", prompt_revision=1).sampling_settings().system_prompt == "x"
     assert spec(protocol="evalplus", samples=2, temperature=0).samples_each == 2
+    assert spec(protocol="evalplus", samples=2, sampling="model").samples_each == 2
     assert spec(prompt_style="completion", tries=1, thinking=True, reasoning_effort="low").max_tries == 1
     assert [spec(tries=tries).sampling_settings().tries for tries in (1, 2)] == [None, 2]
     assert spec(agent=True).sampling_settings().max_tokens == 4096
