@@ -155,12 +155,11 @@ class Counts:
         if not fresh and self._interim_results is not None and now - self._interim_results[0] <= _INTERIM_MAX_AGE_S:
             return self._interim_results[1]
         with self._lock:  # held only briefly, because the judging threads wait for it
-            problems = [(name, p.n, p.passed, p.timed, p.seconds) for name, p in self._problems.items()]
+            counts = {name: (p.n, p.passed) for name, p in self._problems.items() if p.n}
+            mean_times = [(name, p.seconds / p.timed) for name, p in self._problems.items() if p.timed]
             outcomes = tuple((outcome, count) for outcome, count in self._outcomes.items() if count)
-        counts = {name: (n, passed) for name, n, passed, _, _ in problems if n}
         groups = [self.groups.get(name, name) for name in counts] if self.groups else None
         pass_at_1 = mean_pass_at_k(list(counts.values()), 1, groups)
-        mean_times = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
         slowest_problems = tuple(heapq.nlargest(3, mean_times, key=lambda mean: mean[1]))
         results = InterimResults(pass_at_1, outcomes, slowest_problems)
         self._interim_results = (now, results)

@@ -10,7 +10,6 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from halo_forge.errors import Cancelled, PhaseFailed, pluralise
 from halo_forge.problems import ProblemSet
@@ -148,7 +147,7 @@ def _draw_rounds(
 
 
 def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, model: JSONObject) -> JSONObject:
-    prompts = {"prompts": str(spec.prompts)} if isinstance(spec.prompts, str | Path) else {}
+    prompts = {"prompts": spec.prompts} if isinstance(spec.prompts, str) else {}
     return {**judging.settings(settings, spec.ks), "model": model, **prompts}
 
 
