@@ -21,7 +21,6 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.runs.identity import FORMAT, Hashes, as_object, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
-from halo_forge.store.identity import read_identity
 from halo_forge.types import JSONObject, Language, Problem
 
 
@@ -40,13 +39,13 @@ class EarlierProblems:
     are_corrected: bool
 
 
-def with_earlier_model_hash(requested: JSONObject, files: RunFiles, weights: Path) -> JSONObject:
+def with_earlier_model_hash(requested: JSONObject, stored: JSONObject, weights: Path) -> JSONObject:
     """Adapt the `requested` run settings so that an earlier version's run of a split GGUF model can be resumed.
 
     Earlier versions hashed only the first file of the model, `weights`. If the stored run has that hash, it replaces
     the hash in the returned settings. Otherwise `requested` is returned unchanged.
     """
-    stored_hash = as_object(as_object(read_identity(files)).get("model")).get("sha256")
+    stored_hash = as_object(stored.get("model")).get("sha256")
     if stored_hash in (None, requested["model"]["sha256"]) or stored_hash != file_sha256(weights):
         return requested
     return {**requested, "model": {**requested["model"], "sha256": stored_hash}}

@@ -451,17 +451,15 @@ class FromModel:
 
     def _stored_settings(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, tuple[str, ...]]:
         """The run's identity, and how a server's weights differ from those of the stored run."""
-        requested, files = identity.stored_settings(settings, judging.problems), RunFiles.of(self.output)
-        if isinstance(self._engine, ServesWeights):
-            requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
-        if self._spec.fresh:
+        requested = identity.stored_settings(settings, judging.problems)
+        stored = {} if self._spec.fresh else started_run(RunFiles.of(self.output))
+        if self._gguf_file is not None:
+            requested = with_earlier_model_hash(requested, stored, self._gguf_file)
+        if not isinstance(self._engine, ServesWeights):
             return requested, ()
-        changes: tuple[str, ...] = ()
-        with store_errors(self.output):
-            if self._gguf_file is not None:
-                requested = with_earlier_model_hash(requested, files, self._gguf_file)
-            if FINGERPRINT in requested["model"]:
-                changes, self._weights_note = check_weights(files, requested["model"][FINGERPRINT])
+
+        requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
+        changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
         if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
             return requested, ()  # rejudging alone needs no model
         return requested, changes

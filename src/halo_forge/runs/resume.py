@@ -113,12 +113,12 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     return None
 
 
-def check_weights(files: RunFiles, fingerprint: JSONObject) -> tuple[tuple[str, ...], Note | None]:
-    """Check that a server still has the weights of the stored run, given its current `fingerprint`.
+def check_weights(stored: JSONObject, fingerprint: JSONObject) -> tuple[tuple[str, ...], Note | None]:
+    """Check that a server still has the weights of the `started_run`, given its current `fingerprint`.
 
     Returns the difference that forbids resuming, if any, and a note for the user if the check is not conclusive.
     """
-    if not (stored := started_run(files)):
+    if not stored:
         return (), None
     before = as_object(stored.get("model")).get(FINGERPRINT)
     comparison = compare_fingerprints(dict(as_object(before)), fingerprint)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
@@ -10,7 +9,6 @@ import pytest
 from halo_forge._util.cache import file_sha256
 from halo_forge.models.gguf import sha256_of
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
-from halo_forge.store import RunFiles
 
 
 @pytest.mark.parametrize(("hashed_part", "is_same_model"), [(0, True), (1, False)])
@@ -18,9 +16,7 @@ def test_the_hash_of_the_first_part_identifies_the_model(tmp_path: Path, hashed_
     parts = [tmp_path / f"m-0000{number}-of-00002.gguf" for number in (1, 2)]
     for part in parts:
         part.write_text(part.name)
-    files = RunFiles.of(tmp_path / "result.json")
     wanted = {"model": {"sha256": sha256_of(parts[0])}}
-    assert with_earlier_model_hash(wanted, files, parts[0]) == wanted  # nothing is stored yet
+    assert with_earlier_model_hash(wanted, {}, parts[0]) == wanted  # nothing is stored yet
     stored = {"model": {"sha256": file_sha256(parts[hashed_part])}}
-    files.run.write_text(json.dumps(stored))
-    assert with_earlier_model_hash(wanted, files, parts[0]) == (stored if is_same_model else wanted)
+    assert with_earlier_model_hash(wanted, stored, parts[0]) == (stored if is_same_model else wanted)

@@ -17,7 +17,7 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
-from halo_forge.runs.resume import check_resumable, check_weights, open_run, stored_prompt_revision
+from halo_forge.runs.resume import check_resumable, check_weights, open_run, started_run, stored_prompt_revision
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
 from halo_forge.types.events import Note
@@ -259,18 +259,18 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
 
 def test_a_check_of_a_servers_weights_that_is_not_conclusive_is_a_note() -> None:
     now = {"logprobs": [{"x": -0.5}]}
-    assert check_weights(FILES, now) == ((), None)
+    assert check_weights(started_run(FILES), now) == ((), None)
     store_run({"model": MODEL})
-    changes, note = check_weights(FILES, now)
+    changes, note = check_weights(started_run(FILES), now)
     assert note is not None
     assert (changes, note.alarming) == ((), False)
     assert "because an earlier version stored the run; if the model has changed, add --fresh" in note.text
 
     write_lines("r.run.json", [{"model": {"fingerprint": now}}])
-    assert check_weights(FILES, now) == ((), None)
+    assert check_weights(started_run(FILES), now) == ((), None)
     warning = (
         "WARNING: the server's model may have changed: its log-probabilities for a test prompt differ by 0.1 on "
         "average; another checkpoint or adapter does that, but so do other hardware, builds and options of the server; "
         "if the model has changed, add --fresh"
     )
-    assert check_weights(FILES, {"logprobs": [{"x": -0.6}]}) == ((), Note(warning, alarming=True))
+    assert check_weights(started_run(FILES), {"logprobs": [{"x": -0.6}]}) == ((), Note(warning, alarming=True))
