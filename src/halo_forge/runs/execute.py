@@ -23,7 +23,6 @@ from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.identity import add_sandbox, load_time
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, judge_all, measure_hardware, open_judging, read_hardware_sessions
-from halo_forge.runs.learned import with_learned_caveat
 from halo_forge.runs.outputs import Outputs, declare_named_output
 from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
@@ -62,10 +61,9 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids)
             )
             stack.enter_context(source.open())
-            learned = []
             if isinstance(source, FromModel):
                 source.skip_failed_set_ups(judging)
-                judging, learned = source.drop_oversized_problems(judging), source.learned()
+                judging = source.drop_oversized_problems(judging)
             if cancel.is_set():  # opening an engine ignores it, and --fresh must not set a run aside after Ctrl-C
                 raise Cancelled("stopped")
 
@@ -91,9 +89,9 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 with _noting_a_stop(listener, lambda: _STOPPED_IN_LATER_TRY):
                     failure = source.try_again(store, judging)
-            problems = with_learned_caveat(judging.problems, learned)
+            problems = judging.problems
             if isinstance(source, FromModel):
-                problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store)))
+                problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store, problems)))
             result = summarize(  # times and hardware were measured for the whole run, so a part of it gets none
                 problems,
                 source.counted(source.scope.of(store.read_judged(), timed=covers_whole_run)),

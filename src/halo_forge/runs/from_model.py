@@ -60,7 +60,7 @@ from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
 from halo_forge.runs.inputs import ChosenProblems, download_model, fitting_problems, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
-from halo_forge.runs.learned import learned_by
+from halo_forge.runs.learned import learned_by, learned_caveats
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
 from halo_forge.runs.planning import Workload
@@ -114,6 +114,7 @@ class FromModel:
     _is_as_asked = True  # false if another engine or model stands in for the first choice
     _fim_note: Note | None = None  # says which fill-in-the-middle template is used
     _weights_note: Note | None = None  # says that a server's weights could not be verified
+    _learned: Sequence[Fingerprint] = ()  # the problems on which halo-forge has trained the model
     _weights: Checkpoint | None = None  # if the model is a directory
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
@@ -218,12 +219,9 @@ class FromModel:
         self._set_problems(replace(self._chosen, problems=fitting))
         return replace(judging, problems=fitting)
 
-    def learned(self) -> list[Fingerprint]:
-        """The problems on which halo-forge has trained the open model."""
-        return [] if self._request is None else learned_by(self._request.source)
-
-    def caveats(self, store: RunStore) -> Iterator[Caveat]:
-        """Why the samples may not be those of the model that was named."""
+    def caveats(self, store: RunStore, problems: ProblemSet) -> Iterator[Caveat]:
+        """Whether the model has learned `problems`, and why the samples may not be those of the named model."""
+        yield from learned_caveats(problems.problems, self._learned)
         if self._weights is not None:
             yield from adapter_caveats(self._weights)
         if (warning := self._weights_warning or store.identity["model"].get(_WEIGHTS_WARNING)) is not None:
@@ -388,6 +386,7 @@ class FromModel:
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
         if is_fill_in_the_middle and not isinstance(engine, Sampler):
             engine = self._with_fim_template(engine, self._request)
+        self._learned = learned_by(source)
         if (path := users_files(source)) is not None and path.is_dir():
             self._weights = resolve(path, hub.fetch)
         info = engine.info

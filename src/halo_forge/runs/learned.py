@@ -5,9 +5,8 @@ This covers only halo-forge's own training, and says nothing about a model's pre
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -17,10 +16,9 @@ from halo_forge.models import gguf, hub
 from halo_forge.models.directories import GGUF_LEARNED_KEY, LEARNED_FILE, resolve
 from halo_forge.models.preview import users_files
 from halo_forge.models.registry import ModelSource
-from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.store.lines import decode_line, intact_lines
-from halo_forge.types import Caveat
+from halo_forge.types import Caveat, Problem
 
 
 def record_learned(directory: Path, fingerprints: Iterable[Fingerprint]) -> None:
@@ -66,11 +64,8 @@ def _learned_in_cycle(cycle: Path) -> list[Fingerprint]:
     return []
 
 
-def with_learned_caveat(problems: ProblemSet, learned: Sequence[Fingerprint]) -> ProblemSet:
-    seen = among(problems.problems, learned)
-    if not seen:
-        return problems
-    share = f"{len(seen)} of {pluralise(len(problems.problems), 'problem')}"
-    what = f"the model was trained on {share}, such as {quote(seen[0].id)}"
-    caveat = Caveat("learned", what, "measure it on other problems", problems=len(seen))
-    return replace(problems, caveats=(*problems.caveats, caveat))
+def learned_caveats(problems: Sequence[Problem], learned: Sequence[Fingerprint]) -> Iterator[Caveat]:
+    if seen := among(problems, learned):
+        share = f"{len(seen)} of {pluralise(len(problems), 'problem')}"
+        what = f"the model was trained on {share}, such as {quote(seen[0].id)}"
+        yield Caveat("learned", what, "measure it on other problems", problems=len(seen))

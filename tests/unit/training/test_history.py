@@ -14,7 +14,7 @@ from halo_forge.errors import ProblemFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint, among
-from halo_forge.runs.learned import learned_at, record_learned, with_learned_caveat
+from halo_forge.runs.learned import learned_at, learned_caveats, record_learned
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
@@ -120,7 +120,7 @@ def test_the_record_moves_with_a_model_and_holds_for_adapters_on_it(tmp_path: Pa
     moved = (tmp_path / "model").rename(tmp_path / "moved")
     (tmp_path / "adapter/adapter_config.json").write_text(json.dumps({"base_model_name_or_path": str(moved)}))
     for model in (moved, tmp_path / "adapter"):
-        assert "trained on 2 of 16 problems" in with_learned_caveat(demo, learned_at(model)).caveats[-1].what
+        assert "trained on 2 of 16 problems" in next(learned_caveats(demo.problems, learned_at(model))).what
 
 
 def test_the_folder_of_its_cycle_says_what_a_model_of_version_1_1_has_learned() -> None:
