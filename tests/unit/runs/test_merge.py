@@ -12,6 +12,7 @@ from halo_forge.models.base import Capabilities
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
+from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.merge import merge
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
@@ -132,7 +133,8 @@ def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: py
     learned = [Fingerprint.of(problem) for problem in load_problems("p.jsonl", 2).problems]
     monkeypatch.setattr("halo_forge.runs.from_model.learned_by", lambda source: learned)
     unused = Caveat("adapter_unused", "the adapter changes nothing")
-    monkeypatch.setattr("halo_forge.runs.from_model.FromModel.caveats", lambda self, store: [unused])
+    caveats_of = FromModel.caveats
+    monkeypatch.setattr(FromModel, "caveats", lambda *arguments: [*caveats_of(*arguments), unused])
     FakeEngine(capabilities=Capabilities(context=1000)).install(monkeypatch)
     change_problems(monkeypatch, c={"prompt_tokens": 5000}, d={"fault": "no package"})
     assert [passes(part).keys() for part in run_shards()] == [{"a"}, {"b"}]
