@@ -7,10 +7,9 @@ change their process, such as the Python API, use `halo_forge.runs.child` instea
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from halo_forge.errors import Cancelled, PhaseFailed, pluralise
 from halo_forge.problems import ProblemSet
@@ -24,7 +23,6 @@ from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.identity import add_sandbox, load_time
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, judge_all, measure_hardware, open_judging, read_hardware_sessions
-from halo_forge.runs.learned import with_learned_caveat
 from halo_forge.runs.outputs import Outputs, declare_named_output
 from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
@@ -36,6 +34,7 @@ from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, ignore
 
 PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
+_STOPPED_IN_LATER_TRY = f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"
 
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
@@ -56,18 +55,21 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
     source_class = FromModel if spec.samples_file is None else FromFile
     source = source_class(spec, chosen, listener, cancel)
     answered_ids = source.answered() if isinstance(source, FromFile) else None
-    with (
-        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids) as opened_judging,
-        source.open(),
-    ):
-        judging, learned = opened_judging, []
-        if isinstance(source, FromModel):
-            source.skip_failed_set_ups(judging)
-            judging, learned = source.drop_oversized_problems(judging), source.learned()
+    with ExitStack() as stack:
+        with _noting_a_stop(listener, lambda: "stopped before the run was started or resumed"):
+            judging = stack.enter_context(
+                open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids)
+            )
+            stack.enter_context(source.open())
+            if isinstance(source, FromModel):
+                source.skip_failed_set_ups(judging)
+                judging = source.drop_oversized_problems(judging)
+            if cancel.is_set():  # opening an engine ignores it, and --fresh must not set a run aside after Ctrl-C
+                raise Cancelled("stopped")
+
         outputs = Outputs.declared(spec, source.output, judging.problems.problems)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
-        groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
-        counts = Counts(total=source.total, to_generate=0, scope=source.scope, groups=groups)
+        counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = quotas is not None or _is_whole_run(store, source.scope, listener)
@@ -77,21 +79,19 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store, enabled=spec.hardware_metrics and has_unjudged)
             failure = None
-            try:
+            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {HOW_TO_RESUME}"):
                 if quotas is not None and isinstance(source, FromModel):
                     _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
                     covers_whole_run = _is_whole_run(store, source.scope, ignore)
                 else:
                     with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
                         failure = judge_all(judging, store, counts, work, listener, cancel)
-            except Cancelled:
-                listener(Note(f"stopped: {_describe_kept_work(store)}; {HOW_TO_RESUME}"))
-                raise
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
-                failure = _try_again(source, store, judging, listener)
-            problems = with_learned_caveat(judging.problems, learned)
+                with _noting_a_stop(listener, lambda: _STOPPED_IN_LATER_TRY):
+                    failure = source.try_again(store, judging)
+            problems = judging.problems
             if isinstance(source, FromModel):
-                problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store)))
+                problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store, problems)))
             result = summarize(  # times and hardware were measured for the whole run, so a part of it gets none
                 problems,
                 source.counted(source.scope.of(store.read_judged(), timed=covers_whole_run)),
@@ -127,7 +127,7 @@ def _draw_rounds(
         is_measuring = False
         for number, quota in enumerate(map(Quota, quotas(store, judging.problems.problems)), 1):
             source.start_round(quota)
-            counts = Counts(total=source.total, to_generate=0, scope=quota)
+            counts = Counts(source.total, scope=quota)
             for judged in store.read_judged():
                 counts.resumed(judged.sample.key, judged.verdict.outcome, judged.verdict.wall_s)
             if counts.already_judged == counts.total:
@@ -145,15 +145,16 @@ def _draw_rounds(
 
 
 def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, model: JSONObject) -> JSONObject:
-    prompts = {"prompts": str(spec.prompts)} if isinstance(spec.prompts, str | Path) else {}
+    prompts = {"prompts": spec.prompts} if isinstance(spec.prompts, str) else {}
     return {**judging.settings(settings, spec.ks), "model": model, **prompts}
 
 
-def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: Listener) -> str | None:
+@contextmanager
+def _noting_a_stop(listener: Listener, message: Callable[[], str]) -> Iterator[None]:
     try:
-        return source.try_again(store, judging)
+        yield
     except Cancelled:
-        listener(Note(f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"))
+        listener(Note(message()))
         raise
 
 

@@ -10,7 +10,7 @@ import contextlib
 import json
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
@@ -24,7 +24,6 @@ from halo_forge.models.base import (
     Engine,
     GenerationRequest,
     LoadsModel,
-    ModelInfo,
     Placement,
     Sampler,
     ServesWeights,
@@ -61,27 +60,33 @@ from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
 from halo_forge.runs.inputs import ChosenProblems, download_model, fitting_problems, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
-from halo_forge.runs.learned import learned_by
+from halo_forge.runs.learned import learned_by, learned_caveats
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import FINGERPRINT, check_resumable, check_weights, open_run, stored_prompt_revision
+from halo_forge.runs.resume import (
+    FINGERPRINT,
+    check_resumable,
+    check_weights,
+    open_run,
+    started_run,
+    stored_prompt_revision,
+)
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
-from halo_forge.store.files import has_content, store_errors
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import OnVerdict, Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject, Problem, Sample, SampleKey, SampleKeys, SamplingOverrides
+from halo_forge.types import Caveat, JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
-from halo_forge.version import PROMPT_REVISION
 
 _WEIGHTS_WARNING = "weights_warning"  # a key in the stored description of the model
 _SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
@@ -92,8 +97,8 @@ class FromModel:
 
     Attributes:
         scope: the stored samples that the result covers.
-        wanted: the number of requested samples.
-        total: the number of samples to generate. It excludes those of problems that cannot be judged.
+        judgeable: the samples to generate. It excludes those of problems that cannot be judged.
+        wanted, total: the number of samples in `scope`, and in `judgeable`.
         output: the result file. Like the engine, it is known once the model is open.
     """
 
@@ -107,14 +112,14 @@ class FromModel:
     _shown_plan: EpisodePlan | None = None  # the episode plan shown before the model was loaded
     _engine_reason: str | None = None  # why this engine was chosen, for the user
     _is_as_asked = True  # false if another engine or model stands in for the first choice
-    _keeps_stored_revision = False  # whether a resumed run keeps an older revision of the prompts
     _fim_note: Note | None = None  # says which fill-in-the-middle template is used
     _weights_note: Note | None = None  # says that a server's weights could not be verified
+    _learned: Sequence[Fingerprint] = ()  # the problems on which halo-forge has trained the model
     _weights: Checkpoint | None = None  # if the model is a directory
-    _weight_differences: tuple[str, ...] = ()  # how a server's weights differ from those of the stored run
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
+        self._chooses_gap_limit = spec.max_tokens is None and chosen.problems.problems[0].suffix is not None
         spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
@@ -126,10 +131,10 @@ class FromModel:
 
     def _set_problems(self, chosen: ChosenProblems) -> None:
         spec, problems, self._chosen = self._spec, chosen.problems.problems, chosen
-        self._judgeable = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
+        self.judgeable = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
-        self.total = spec.samples_each * len(self._judgeable.problems)
+        self.total = spec.samples_each * len(self.judgeable.problems)
 
     def _check_overrides(self) -> None:
         """Tell the user if some problems override the run's sampling settings, and refuse a conflict with --greedy."""
@@ -150,7 +155,7 @@ class FromModel:
         Returns the sampling settings, as far as they are known without the model.
         """
         spec, model, files = self._spec, self._model, RunFiles.of(output)
-        self._adopt_stored_revision(output)
+        self._adopt_stored_defaults(output)
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
         if not isinstance(model, ModelSource):  # a Python function
             return sampling
@@ -159,8 +164,8 @@ class FromModel:
         if model.path is not None and not model.path.exists():
             raise ModelError(f"there is no file {model.path}")
         # With --sampling model, the settings are not known yet, so they can't be compared with the stored ones.
-        stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
-        if stored is not None and has_content(files.samples):
+        stored = None if spec.fresh or spec.sampling == "model" else started_run(files)
+        if stored:
             if step_limit.raises_limit(stored, spec):
                 step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_flags()})
                 stored = step_limit.with_limit(stored, spec.max_steps)
@@ -176,12 +181,12 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        self._adopt_stored_revision(self._result_file())
+        self._adopt_stored_defaults(self._result_file())
         self._engine = self._open_model(dry_run)
         try:
             self._is_open = True
             self.output = self._result_file()
-            if self._adopt_stored_revision(self.output):  # only now do we know a server's model name
+            if self._adopt_stored_defaults(self.output):  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
@@ -193,7 +198,7 @@ class FromModel:
 
     def skip_failed_set_ups(self, judging: Judging) -> None:
         """Generate nothing for a problem whose set-up failed. One with stored samples stays, to keep its verdicts."""
-        faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self._judgeable.problems}
+        faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self.judgeable.problems}
         for problem_id, fault in faults.items():
             self._listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
         if faults and not self._spec.fresh:
@@ -214,12 +219,9 @@ class FromModel:
         self._set_problems(replace(self._chosen, problems=fitting))
         return replace(judging, problems=fitting)
 
-    def learned(self) -> list[Fingerprint]:
-        """The problems on which halo-forge has trained the open model."""
-        return [] if self._request is None else learned_by(self._request.source)
-
-    def caveats(self, store: RunStore) -> Iterator[Caveat]:
-        """Why the samples may not be those of the model that was named."""
+    def caveats(self, store: RunStore, problems: ProblemSet) -> Iterator[Caveat]:
+        """Whether the model has learned `problems`, and why the samples may not be those of the named model."""
+        yield from learned_caveats(problems.problems, self._learned)
         if self._weights is not None:
             yield from adapter_caveats(self._weights)
         if (warning := self._weights_warning or store.identity["model"].get(_WEIGHTS_WARNING)) is not None:
@@ -233,18 +235,17 @@ class FromModel:
     def _result_file(self) -> Path:
         return result_file(self._spec.output, self._chosen.run_name(self._name))
 
-    def _open_model(self, dry_run: bool) -> Engine | Sampler:
-        model = self._model
-        return self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
-
-    def _adopt_stored_revision(self, output: Path) -> bool:
-        """Use the stored run's prompt revision, unless the user chose one. Returns whether the settings changed."""
-        if self._spec.fresh or self._spec.prompt_revision is not None:
+    def _adopt_stored_defaults(self, output: Path) -> bool:
+        """Keep the defaults with which the stored run was started. Returns whether the settings changed."""
+        if self._spec.fresh:
             return False
-        revision = stored_prompt_revision([output]) or PROMPT_REVISION
-        self._keeps_stored_revision = revision != PROMPT_REVISION
-        before, self._sampling = self._sampling, replace(self._sampling, prompt_revision=revision)
-        return revision != before.prompt_revision
+        before, usual = self._sampling, self._spec.sampling_settings()
+        revision = self._spec.prompt_revision or stored_prompt_revision([output]) or usual.prompt_revision
+        self._sampling = replace(before, prompt_revision=revision)
+        if self._chooses_gap_limit:  # the default depends on the problems, of which the stored run may have had others
+            limit = identity.as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
+            self._sampling = replace(self._sampling, max_tokens=limit if limit in GAP_LIMITS else usual.max_tokens)
+        return self._sampling != before
 
     def _report_engine_and_prompts(self) -> None:
         if self._engine_reason is not None:
@@ -254,8 +255,7 @@ class FromModel:
                 Note(f"note: {self._weights.path} has no tokenizer, and gets that of {self._weights.tokenizer}")
             )
         choice = with_name_warning(prompt_choice(self._engine), self._engine.info.source)
-        is_stored = self._keeps_stored_revision
-        for note in opening_notes.prompt_notes(choice, self._sampling, is_stored_revision=is_stored):
+        for note in opening_notes.prompt_notes(choice, self._sampling, self._spec.sampling_settings()):
             self._listener(note)
         if self._fim_note is not None:
             self._listener(self._fim_note)
@@ -265,8 +265,7 @@ class FromModel:
         fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
         if fallback_request is None or fallback_request.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
             return
-        with store_errors(self.output):
-            stored = read_identity(RunFiles.of(self.output)) or {}
+        stored = started_run(RunFiles.of(self.output))
         if identity.as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
             self._change_engine(fallback_request, "the stored run has it")
 
@@ -345,17 +344,12 @@ class FromModel:
         """
         if self._spec.model_name:
             return self._spec.model_name
-        if self._is_open:
-            name = self._engine.info.name
+        if not isinstance(self._model, ModelSource):
+            name = "function"
         else:
-            name = self._model.name if isinstance(self._model, ModelSource) else "function"
+            name = self._engine.info.name if self._is_open else self._model.name
         agent = self._solver.agent
         return name if agent is None or agent.program is None else f"{name} in {agent.program}"
-
-    @property
-    def _info(self) -> ModelInfo:
-        """The engine's description of the model. Episodes are never deterministic, because command output varies."""
-        return self._engine.info if self._solver.agent is None else replace(self._engine.info, deterministic=False)
 
     def _open_function(self, function: ModelFunction) -> Engine:
         # A function does its own sampling, so only a setting that --greedy implies is known.
@@ -363,8 +357,11 @@ class FromModel:
         self._sampling = replace(self._sampling, left_to_server=unknown_settings)
         return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
-    def _open_engine(self, source: ModelSource, dry_run: bool) -> Engine | Sampler:
-        spec, problems = self._spec, self._chosen.problems.problems
+    def _open_model(self, dry_run: bool) -> Engine | Sampler:
+        spec, source, problems = self._spec, self._model, self._chosen.problems.problems
+        if not isinstance(source, ModelSource):
+            return self._open_function(source)
+
         if spec.model_name is not None:
             source = replace(source, name=spec.model_name)
         source = download_model(source, self._listener, self._cancel)
@@ -389,6 +386,7 @@ class FromModel:
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
         if is_fill_in_the_middle and not isinstance(engine, Sampler):
             engine = self._with_fim_template(engine, self._request)
+        self._learned = learned_by(source)
         if (path := users_files(source)) is not None and path.is_dir():
             self._weights = resolve(path, hub.fetch)
         info = engine.info
@@ -427,7 +425,9 @@ class FromModel:
         return info | self._prompt_identity()
 
     def _model_facts(self) -> JSONObject:
-        facts = asdict(self._info)
+        facts = asdict(self._engine.info)
+        if self._solver.agent is not None:  # the output of its commands varies
+            facts["deterministic"] = False
         stages = list(facts.pop("stages"))
         return facts | ({"stages": stages} if stages else {})
 
@@ -450,34 +450,30 @@ class FromModel:
 
     def _stored_settings(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, tuple[str, ...]]:
         """The run's identity, and how a server's weights differ from those of the stored run."""
-        requested, files = identity.stored_settings(settings, judging.problems), RunFiles.of(self.output)
-        if isinstance(self._engine, ServesWeights):
-            requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
-        if self._spec.fresh:
+        requested = identity.stored_settings(settings, judging.problems)
+        stored = {} if self._spec.fresh else started_run(RunFiles.of(self.output))
+        if self._gguf_file is not None:
+            requested = with_earlier_model_hash(requested, stored, self._gguf_file)
+        if not isinstance(self._engine, ServesWeights):
             return requested, ()
-        changes: tuple[str, ...] = ()
-        with store_errors(self.output):
-            if self._gguf_file is not None:
-                requested = with_earlier_model_hash(requested, files, self._gguf_file)
-            if FINGERPRINT in requested["model"]:
-                changes, self._weights_note = check_weights(files, requested["model"][FINGERPRINT])
-        if self._spec.rejudge:  # rejudging needs no model, so `work` refuses other weights only if it must generate
-            self._weight_differences, changes = changes, ()
+
+        requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
+        changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
+        if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
+            return requested, ()  # rejudging alone needs no model
         return requested, changes
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the stored texts that wait for a verdict, and a function that generates the missing ones."""
-        unjudged = self._judgeable.count(store.waiting_keys)
-        counts.already_generated = self._judgeable.count(store.judged_keys) + unjudged
+        unjudged = self.judgeable.count(store.waiting_keys)
+        counts.already_generated = self.judgeable.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
-        counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
-        if self._weight_differences and (counts.to_generate or self._spec.max_tries > 1):
-            raise different_run(store.files, list(self._weight_differences))
+        counts.endings.update(ending for key, ending in store.endings.items() if self.judgeable.has(key))
         if counts.to_generate or unjudged or not self.total:  # merge needs the files even if they are empty
             store.ensure_writable()
         if not self._is_announced:
-            self._announce(store, judging, counts)
+            self._announce(store, counts)
         with contextlib.ExitStack() as stack:
             # Record the settings that a server refused, even if the run ends early.
             stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._engine)))
@@ -486,30 +482,37 @@ class FromModel:
                 self._load(store)
                 counts.outage_s = lambda: outage_s(self._engine)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
-                problems = [problem for problem in judging.problems.problems if problem.id in self._judgeable.problems]
-                generate = partial(generate_requested, sampler, self._missing(problems, store), self._cancel)
-                generate = partial(warn_on_truncated_thinking, generate, self._sampling, self._listener)
-                generate = partial(self._start_generating, store, judging, generate)
-            backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
+                generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
+                limit = longest_answer(judging.problems.problems, self._sampling)
+                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener)
+            backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
 
     def start_round(self, quota: Quota) -> None:
         """Let the next `work` bring each problem to its number of samples. The result's `scope` stays as it is."""
-        self._judgeable, self.total = quota, sum(quota.problems.values())
+        self.judgeable, self.total = quota, sum(quota.problems.values())
 
-    def _missing(self, problems: Iterable[Problem], store: RunStore) -> Iterator[GenerationRequest]:
-        for problem in problems:
-            yield from missing_requests([problem], self._judgeable.limit(problem.id) or 0, store)
+    def _missing(self, problems: ProblemSet, store: RunStore) -> Iterator[GenerationRequest]:
+        for problem in problems.problems:
+            if problem.id in self.judgeable.problems:
+                yield from missing_requests([problem], self.judgeable.limit(problem.id) or 0, store)
 
-    def _announce(self, store: RunStore, judging: Judging, counts: Counts) -> None:
-        self._is_announced = True
-        if self.total and not counts.to_generate and self._spec.max_tries == 1:
+    def _announce(self, store: RunStore, counts: Counts) -> None:
+        """Tell the user about the engine and the prompts, and the plan if anything is left to generate."""
+        problems = self._chosen.problems
+        run = self.plan(problems, store)
+        self._is_announced, self._shown_plan = True, run.episodes
+        if self.total and not counts.to_generate and run.completion_tokens == 0:
             self._listener(opening_notes.nothing_generated_note(store, self.total))
         self._report_engine_and_prompts()
         if self._weights_note is not None:
             self._listener(self._weights_note)
-        self._announce_plan(store, judging.problems)
+
+        if run.completion_tokens != 0:
+            self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
+            for warning in run.warnings:
+                self._listener(Note(f"WARNING: {warning}", alarming=True))
         if counts.to_generate and counts.already_generated:
             self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
 
@@ -554,35 +557,22 @@ class FromModel:
         )
         return self._solver.open(self._engine, session)
 
-    def _announce_plan(self, store: RunStore, problems: ProblemSet) -> None:
-        """Tell the user the plan and its warnings, if anything is left to generate."""
-        run = self.plan(problems, store)
-        self._shown_plan = run.episodes
-        if run.completion_tokens != 0:
-            self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
-            for warning in run.warnings:
-                self._listener(Note(f"WARNING: {warning}", alarming=True))
-
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
         try:
-            with self._open_solver(store, judging, Counts(self.total, to_generate=self.total)) as sampler:
-
-                def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
-                    answers = partial(generate_requested, sampler, requests, self._cancel)
-                    return self._start_generating(store, judging, answers)
-
+            with self._open_solver(store, judging, Counts(self.total)) as sampler:
+                generate = partial(self._generate, store, judging, sampler)
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
                 outage = partial(outage_s, self._engine)
                 later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
-                return later.run(self._judgeable.of(store.read_judged()), self._spec.max_tries)
+                return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
 
-    def _start_generating(
-        self, store: RunStore, judging: Judging, generate: Callable[[], Iterator[Sample]]
+    def _generate(
+        self, store: RunStore, judging: Judging, sampler: Sampler, requests: Iterable[GenerationRequest]
     ) -> Iterator[Sample]:
-        """Record the engine's version in the stored run, and return the samples that `generate` yields.
+        """Record the engine's version in the stored run, and generate the requested samples.
 
         If the model runs on this machine's CPUs, judging gets a lower priority during generation. An agent's commands
         keep their priority, because the model waits for them.
@@ -590,6 +580,8 @@ class FromModel:
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         if (warning := self._weights_warning) is not None:  # it stays true if the server gets its old weights back
             store.update_identity({**store.identity, "model": {**store.identity["model"], _WEIGHTS_WARNING: warning}})
+
+        generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
         return judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import fields, replace
+from dataclasses import fields
 from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import AfterValidator, field_validator, model_validator
@@ -45,13 +45,14 @@ from halo_forge.runs.fields import (
     several,
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
-from halo_forge.types import Feedback, Limits, Prices, Problem, PromptStyle
+from halo_forge.types import Feedback, LimitOverrides, Limits, Prices, Problem, PromptStyle
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSettings
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
 AGENT_MAX_TOKENS = 4096  # per reply, which may have to write a whole file
 ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
+GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SamplingSettings().max_tokens)  # both defaults of fill-in-the-middle
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is not valid")
 _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
@@ -64,6 +65,7 @@ _NOT_FOR_FIM = (
     "stop_after_code",
 )  # fmt: skip
 _NOT_FOR_AGENT_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
+_NOT_FOR_FUNCTIONS = ("protocol", "sampling", "engine", "engine_option", "request_field", "concurrency")
 _CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
@@ -100,16 +102,11 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
         """Whether ``cluster`` names a Ray cluster, rather than judge servers (a URL or ``@FILE``)."""
         return self.cluster is not None and not (is_url(self.cluster) or self.cluster.startswith("@"))
 
-    def limits(self, default: Limits) -> Limits:
-        """The `default` limits, overridden by the user's."""
-        given: dict[str, Any] = {"cpu_s": self.time_limit, "memory_mb": self.memory_limit}
-        return replace(default, **{name: value for name, value in given.items() if value is not None})
-
     def judge_config(self, default_limits: Limits | None = None) -> JudgeConfig:
         """The configuration of the judge. `default_limits` are those of a problem set or a protocol."""
         return JudgeConfig(
             **{name: getattr(self, name) for name in VERDICT_SETTINGS},
-            limits=self.limits(Limits() if default_limits is None else default_limits),
+            limits=LimitOverrides(self.time_limit, self.memory_limit).apply(default_limits or Limits()),
             python=None if self.python is None else str(self.python),
             sandbox=self.sandbox,
             unsafe=self.unsafe,
@@ -234,21 +231,13 @@ class RunSettings(ScoreSettings, frozen=True):
         return self
 
     @model_validator(mode="after")
-    def _feedback_needs_tries(self) -> Self:
+    def _check_tries(self) -> Self:
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2")
-        return self
-
-    @model_validator(mode="after")
-    def _tries_need_a_chat(self) -> Self:
         harness = self.harness
-        if harness is not None and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION):
-            option = f"--protocol {self.protocol}"
-        elif self.prompt_style is PromptStyle.COMPLETION:
-            option = "--prompt-style completion"
-        else:
-            return self
-        if self.max_tries > 1:
+        protocol_has_no_chat = harness and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION)
+        if self.max_tries > 1 and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
+            option = f"--protocol {self.protocol}" if protocol_has_no_chat else "--prompt-style completion"
             raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
         return self
 
@@ -256,14 +245,18 @@ class RunSettings(ScoreSettings, frozen=True):
     def _check_agent_settings(self) -> Self:
         if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
             raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
-        if self.is_agent and (name := self._first_given(_NOT_FOR_AGENTS)):
-            advice = "leave it or --agent out" if self.agent else "leave it out, or add --no-agent"
-            raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
+        if self.is_agent:
+            reason = self._first_given(("agent", *AGENT_SETTINGS))
+            self._refuse_single_answer_settings(f"leave it or {option_of(str(reason))} out")
         if self.agent_program is not None and (name := self._first_given(_NOT_FOR_AGENT_PROGRAMS)):
             raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("an agent needs a chat; leave --prompt-style completion out")
         return self
+
+    def _refuse_single_answer_settings(self, advice: str) -> None:
+        if name := self._first_given(_NOT_FOR_AGENTS):
+            raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
 
     def _first_given(self, names: Sequence[str]) -> str | None:
         given = self.given()
@@ -344,7 +337,7 @@ class RunSpec(RunSettings, frozen=True):
     def _check_function(self) -> None:
         if inspect.iscoroutinefunction(self.model):
             raise UserError("the model's function is async; give a plain one that returns the answer's text")
-        engine_settings = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
+        engine_settings = (*_NOT_FOR_FUNCTIONS, *self._given_sampling())
         for name in self.given():
             if name in engine_settings and name not in ("system_prompt", "prompt_revision"):
                 raise UserError(f"{option_of(name)} cannot be applied to a model that is a function; leave it out")
@@ -357,9 +350,10 @@ class RunSpec(RunSettings, frozen=True):
         required_samples += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
         for name, k, option in required_samples:
             if k > count:
-                advice = f"raise it or lower {option}"
+                advice = f"leave --greedy out, or lower {option}" if self.greedy else f"raise it or lower {option}"
                 raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; {advice}")
-        if self.protocol and count > 1 and self.temperature is None and self.sampling_settings().temperature == 0:
+        has_protocols_temperature = self.protocol and self.temperature is None and self.sampling != "model"
+        if has_protocols_temperature and count > 1 and self.sampling_settings().temperature == 0:
             raise UserError(
                 f"--protocol {self.protocol} is greedy, so all samples of a problem are the same; leave --samples "
                 "out, or add --temperature"
@@ -371,8 +365,9 @@ class RunSpec(RunSettings, frozen=True):
             return self._for_fim(problems)
         if self.fim_template is not None:
             raise UserError("--fim-template is for problems with a suffix, and these have none; leave it out")
-        is_scripted = str(self.model).startswith("scripted:")  # a scripted model replays answers, and can't be an agent
+        is_scripted = str(self.model).startswith(SCRIPTED)  # a scripted model replays answers, and can't be an agent
         if self.agent is None and not is_scripted and any(problem.needs_agent for problem in problems):
+            self._refuse_single_answer_settings("leave it out, or add --no-agent")
             return RunSpec(**{**dict(self), "agent": True})
         return self
 

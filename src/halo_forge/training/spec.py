@@ -146,7 +146,7 @@ class LoraSettings(Settings, frozen=True):
 
 
 def _parse_columns(given: Any) -> tuple[str, ...]:
-    return tuple(name.strip().lower() for name in comma_separated(given) if name.strip())
+    return tuple(name.lower() for name in comma_separated(given) if name)
 
 
 class SftSettings(LoraSettings, frozen=True):

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Annotated, Any
 
 import numpy as np
+import pandas as pd
 import pytest
 
 from halo_forge.errors import pip_install
@@ -45,14 +46,14 @@ def test_values_are_normalised() -> None:
     assert (fields.parse_ks("5,1,5"), fields.parse_ks(3)) == ((5, 1), (3,))
     assert fields.expand_user_path("scripted:~/m") == f"scripted:{Path.home()}/m"
     assert (spec(shard="01/1").shard, fields.Shard.parse("3/100000")) == ("1/1", (3, 100_000))
-    assert spec(time_limit=2).limits(Limits(memory_mb=99)) == Limits(cpu_s=2, memory_mb=99)
+    assert spec(time_limit=2).judge_config(Limits(memory_mb=99)).limits == Limits(cpu_s=2, memory_mb=99)
     assert spec(python="env/bin/python").judge_config(Limits(cpu_s=9)).python == "env/bin/python"
     assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
 
 
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fields, "find_spec", {"mlflow": "installed"}.get)
-    assert fields.check_trackers("mlflow,mlflow") == ("mlflow",)
+    assert fields.check_trackers("mlflow, mlflow") == ("mlflow",)
     assert refusal(fields.check_trackers, ["mlflow", "wandb", "trackio"]) == (
         f"--track wandb: not installed; run: {pip_install('halo-forge[wandb,trackio]')}, or leave it out"
     )
@@ -101,6 +102,7 @@ def test_a_range_includes_its_ends() -> None:
         *(({"shard": text}, f"--shard '{text}': give") for text in ("0/1", "2/1", "1/x", "x/1", "1/100001")),
         ({"unsafe": True, "sandbox": "strict"}, "--unsafe and --sandbox strict contradict each other"),
         ({"price_cached": 1}, "--price-cached needs the other prices"),
+        ({"greedy": True, "k": 2}, "pass@2 needs 2 samples a problem and --samples is 1; leave --greedy out, or lower"),
         ({"greedy": True, "samples": 2}, "--greedy gives every problem the same single sample"),
         ({"thinking": True, "reasoning_effort": "none"}, "--thinking on contradicts --reasoning-effort none; leave"),
         ({"thinking": False, "reasoning_effort": "low"}, "--thinking off contradicts --reasoning-effort low; leave"),
@@ -110,10 +112,12 @@ def test_a_range_includes_its_ends() -> None:
         ({"protocol": "evalplus", "samples": 2}, "--protocol evalplus is greedy, so all samples"),
         ({"agent": False, "max_steps": 1}, "--max-steps is for an agent, so it can't be combined with --no-agent"),
         ({"agent": True, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --agent out"),
+        ({"max_steps": 1, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --max-steps out"),
         (
             {"agent_program": "x", "system_prompt": "y"},
             "an agent program has its own prompts and tools; leave --system-prompt",
         ),
+        ({"model": str, "request_field": "a=1"}, "--request-field cannot be applied to a model that is a function"),
         *(
             ({"model": str, name: value}, f"--{name} cannot be applied to a model that is a function")
             for name, value in {"seed": 1, "engine": "vllm", "concurrency": 2, "sampling": "model"}.items()
@@ -127,6 +131,7 @@ def test_a_mistake_is_explained(settings: dict[str, Any], message: str) -> None:
 def test_settings_that_only_seem_to_conflict_are_accepted() -> None:
     assert spec(model=str, system_prompt="x", prompt_revision=1).sampling_settings().system_prompt == "x"
     assert spec(protocol="evalplus", samples=2, temperature=0).samples_each == 2
+    assert spec(protocol="evalplus", samples=2, sampling="model").samples_each == 2
     assert spec(prompt_style="completion", tries=1, thinking=True, reasoning_effort="low").max_tries == 1
     assert [spec(tries=tries).sampling_settings().tries for tries in (1, 2)] == [None, 2]
     assert spec(agent=True).sampling_settings().max_tokens == 4096
@@ -153,3 +158,9 @@ def test_problems_that_need_an_agent_get_one_unless_the_user_or_the_model_rules_
     problems: Any = [SimpleNamespace(suffix=None, needs_agent=True)]
     choices: list[dict[str, Any]] = [{}, {"agent": False}, {"model": "scripted:m"}]
     assert [spec(**settings).for_problems(problems).agent for settings in choices] == [True, False, None]
+    assert refusal(spec(tries=2).for_problems, problems).endswith("not for an agent; leave it out, or add --no-agent")
+
+
+def test_an_empty_date_of_a_data_frame_is_left_out() -> None:
+    frame = pd.DataFrame([{"id": "a", "date": pd.Timestamp("2025-01-02")}, {"id": "b"}])
+    assert fields.path_or_rows(frame) == ({"id": "a", "date": "2025-01-02T00:00:00"}, {"id": "b"})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +17,7 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
-from halo_forge.runs.resume import check_resumable, check_weights, open_run, stored_prompt_revision
+from halo_forge.runs.resume import check_resumable, check_weights, open_run, started_run, stored_prompt_revision
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
 from halo_forge.types.events import Note
@@ -186,6 +187,18 @@ def test_the_prompts_hash_covers_what_reaches_the_model(change: dict[str, Any], 
         ({"sha256": None}, {"sha256": None, "name": "n"}, ['model.name: "m" there, "n" now']),
         ({}, {"config_sha256": "c"}, ['model.config_sha256: null there, "c" now']),
         ({}, {"engine": "vllm"}, ['model.engine: "llamacpp" there, "vllm" now']),
+        *(
+            (
+                {"engine_version": f"1.0, {there}"},
+                {"engine_version": f"1.1, {now}"},
+                [f"model.runs as: {json.dumps(there.split(', '))} there, {json.dumps(now.split(', '))} now"],
+            )
+            for there, now in (
+                ("hf_overrides={'rope_theta': 10}", "hf_overrides={'rope_theta': 20}"),
+                ("sizes=[1, 2]", "sizes=[1, 3]"),
+                ("config.ini 1a2b3c4d", "config.ini 5e6f7a8b"),
+            )
+        ),
         ({"engine_version": "server: unknown"}, {"engine_version": "server: Ollama"}, []),
         (
             {"engine_version": "4.57, cpu float32, then 5, cuda float16"},
@@ -246,18 +259,18 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
 
 def test_a_check_of_a_servers_weights_that_is_not_conclusive_is_a_note() -> None:
     now = {"logprobs": [{"x": -0.5}]}
-    assert check_weights(FILES, now) == ((), None)
+    assert check_weights(started_run(FILES), now) == ((), None)
     store_run({"model": MODEL})
-    changes, note = check_weights(FILES, now)
+    changes, note = check_weights(started_run(FILES), now)
     assert note is not None
     assert (changes, note.alarming) == ((), False)
     assert "because an earlier version stored the run; if the model has changed, add --fresh" in note.text
 
     write_lines("r.run.json", [{"model": {"fingerprint": now}}])
-    assert check_weights(FILES, now) == ((), None)
+    assert check_weights(started_run(FILES), now) == ((), None)
     warning = (
         "WARNING: the server's model may have changed: its log-probabilities for a test prompt differ by 0.1 on "
         "average; another checkpoint or adapter does that, but so do other hardware, builds and options of the server; "
         "if the model has changed, add --fresh"
     )
-    assert check_weights(FILES, {"logprobs": [{"x": -0.6}]}) == ((), Note(warning, alarming=True))
+    assert check_weights(started_run(FILES), {"logprobs": [{"x": -0.6}]}) == ((), Note(warning, alarming=True))
