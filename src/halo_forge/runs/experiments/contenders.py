@@ -26,7 +26,7 @@ from halo_forge.runs.inputs import id_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import RunFiles, store_errors
 from halo_forge.types import Problem
-from halo_forge.types.events import Event, Finished, Listener, Note
+from halo_forge.types.events import Event, Finished, Listener, Note, Progress
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -38,41 +38,49 @@ class SampledModel:
 
     Attributes:
         spec: the model's run, whose ``output`` is in the decision's folder.
-        earlier: result files of runs that may have the same model and settings. The largest run's samples are reused.
+        earlier: runs that may have the same model and settings. The samples of the first that does are reused.
     """
 
     name: str
     spec: RunSpec
     listener: Listener
     cancel: threading.Event
-    earlier: Sequence[Path] = ()
-    _has_run: bool = field(default=False, init=False)
+    earlier: Sequence[RunFiles]
+    _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
+    _is_copy: bool = field(default=False, init=False)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""
         with id_file(ids) as only:
             settings = self.spec.given() | {"only": only, "samples": samples}
-            if self._has_run:
-                return self._execute(settings | _LATER_STAGE_OVERRIDES)
-            self._has_run = True
-            files = RunFiles.of(Path(str(self.spec.output)))
-            original = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
-            return self._execute(settings) if original is None else self._resume_copy(settings, files, original)
+            if self._has_started:
+                execute = self._resume_with_current_verdicts if self._is_copy else self._execute
+                return execute(settings | _LATER_STAGE_OVERRIDES)
+            return self._reuse_earlier_run(settings) or self._execute(settings)
 
-    def _resume_copy(self, settings: dict[str, Any], copy: RunFiles, original: Path) -> Result:
-        """Resume the `copy` of an earlier run. If that turns out to be a different run, start a new one instead."""
-        try:
-            result = self._resume_with_current_verdicts(settings)
-        except UserError as error:
-            for file in copy.all():
-                file.unlink(missing_ok=True)
-            shutil.rmtree(copy.tries, ignore_errors=True)
-            if not isinstance(error, StoreError):
-                raise
-            self.listener(Note(f"note: {quote_path(str(original))} has other weights or settings, and is not used"))
-            return self._execute(settings)
-        self.listener(Note(f"note: the samples of {quote_path(str(original))} are used"))
-        return result
+    def _reuse_earlier_run(self, settings: dict[str, Any]) -> Result | None:
+        """Resume a copy of the first earlier run that fits; ``None`` if none does, or the model has a run already."""
+        own = RunFiles.of(Path(str(self.spec.output)))
+        if self.spec.fresh or any(file.exists() for file in (*own.all(), own.tries)):
+            return None
+
+        for earlier in self.earlier:
+            original = quote_path(str(earlier.result))
+            _copy_run(earlier, own)
+            try:
+                result = self._resume_with_current_verdicts(settings)
+            except BaseException as error:
+                if self._has_started:  # the copy fits, and may have new samples
+                    raise
+                _delete_run(own)  # it may not fit, and would then block the next attempt
+                if not isinstance(error, StoreError):
+                    raise
+                self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
+            else:
+                self._is_copy = True
+                self.listener(Note(f"note: the samples of {original} are used"))
+                return result
+        return None
 
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
         """Resume the run. Judge its answers again if their verdicts came from other settings or judge revisions."""
@@ -86,28 +94,26 @@ class SampledModel:
         return execute_in_child(RunSpec(**settings), self._forward_event, self.cancel)
 
     def _forward_event(self, event: Event) -> None:
+        self._has_started |= isinstance(event, Progress)
         is_partial_run_note = isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE)
         if not isinstance(event, Finished) and not is_partial_run_note:  # both are only about one stage
             self.listener(event)
 
 
-def _copy_earlier_run(earlier: Sequence[Path], own: RunFiles) -> Path | None:
-    """Reuse samples by copying the largest of the `earlier` runs to the files `own`, unless any of those exists.
-
-    Returns the result path of the copied run, or ``None``. Its settings are checked later, when it is resumed.
-    """
-    runs = [files for files in map(RunFiles.of, earlier) if files.run.is_file() and files.samples.is_file()]
-    if not runs or any(file.exists() for file in (*own.all(), own.tries)):
-        return None
-    reused = max(runs, key=lambda files: files.samples.stat().st_size)
-    with store_errors(own.result):
-        own.result.parent.mkdir(parents=True, exist_ok=True)
-        for source, target in ((reused.samples, own.samples), (reused.generated, own.generated), (reused.run, own.run)):
+def _copy_run(run: RunFiles, copy: RunFiles) -> None:
+    with store_errors(copy.result):
+        copy.result.parent.mkdir(parents=True, exist_ok=True)
+        for source, target in ((run.samples, copy.samples), (run.generated, copy.generated), (run.run, copy.run)):
             if source.is_file():
                 shutil.copyfile(source, target)
-        if reused.tries.is_dir():
-            shutil.copytree(reused.tries, own.tries, copy_function=shutil.copyfile)
-    return reused.result
+        if run.tries.is_dir():
+            shutil.copytree(run.tries, copy.tries, copy_function=shutil.copyfile)
+
+
+def _delete_run(run: RunFiles) -> None:
+    for file in run.all():
+        file.unlink(missing_ok=True)
+    shutil.rmtree(run.tries, ignore_errors=True)
 
 
 @dataclass(frozen=True, slots=True)

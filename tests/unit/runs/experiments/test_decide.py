@@ -16,13 +16,14 @@ from halo_forge.comparison import margin
 from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
-from halo_forge.errors import EngineError, TooFewProblems
+from halo_forge.errors import EngineError, TooFewProblems, UserError
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs.experiments.contenders import StoredResult
 from halo_forge.runs.experiments.decide import decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import smallest_difference
 from halo_forge.types.events import Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
@@ -393,3 +394,48 @@ def test_a_part_of_a_stored_result_keeps_its_groups_for_the_intervals() -> None:
 def test_a_part_of_an_agents_result_is_not_taken_for_single_answers() -> None:
     whole = changed(result("x", [(1, 1)], {"sampling": {"agent": {"max_steps": 5}}}), agent={"episodes": 1})
     assert list(remarks([stored(whole).result(["p0"], 1), whole])) == []
+
+
+def test_a_larger_run_with_other_settings_does_not_hide_one_that_fits() -> None:
+    run(model=BAD, samples=1, output=None)
+    run(model=BAD, samples=2, output="results/decide-bad-vs-good-p/bad.json", seed=9)
+    _, events = decided(BAD, SAME, max_samples=1)
+    assert "note: the samples of results/bad-p.json are used" in events.notes
+
+
+def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    def stop(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    run(model=BAD, samples=1, output=None, seed=9)
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(FromModel, "open", stop)
+        decided(BAD, SAME, max_samples=1)
+    assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8
+
+
+def test_new_samples_in_a_copy_are_kept_after_a_mistake() -> None:
+    answers = [NO_CODE] * 3
+
+    def answer(messages: object) -> str:
+        if not answers:
+            raise UserError("out of answers")
+        return answers.pop()
+
+    run(model=answer, model_name="f", samples=1, limit=1, output=None)
+    assert refusal(decided, answer, SAME, model_name=["f", "g"], output="out") == "out of answers"
+    assert len(read_lines("out/f.generated.jsonl")) == 3
+
+
+@pytest.mark.parametrize("change", [{"prompt": "Say ok."}, {"cases": [{"expected_output": "other"}]}])
+def test_a_problem_of_a_later_look_may_have_changed_since_an_earlier_run(
+    change: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    last = max(IDS, key=lambda name: hashlib.sha256(f"0\0{name}".encode()).digest())
+    run(model=BAD, samples=1, output=None)
+    write_lines("p.jsonl", (problem(name, **change if name == last else {}) for name in IDS))
+    looks = (Look(7, 1, 0.001), Look(8, 1, 0.04))
+    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
+    decision, events = decided(BAD, SAME)
+    assert decision.baseline.total == 8
+    assert ("note: the samples of results/bad-p.json are used" in events.notes) is ("cases" in change)
