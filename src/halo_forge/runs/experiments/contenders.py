@@ -155,6 +155,7 @@ class StoredResult:
         problems = {name: self._drawn_counts(name, samples) for name in ids}
         counts = [(count.n, count.c) for count in problems.values()]
         groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, ids)))
+        run = {key: value for key, value in self.whole.run.items() if key not in ("tries", "feedback")}  # not drawn
         return Result(
             total=len(counts),
             solved=sum(passed > 0 for _, passed in counts),
@@ -165,7 +166,7 @@ class StoredResult:
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
-            run=self.whole.run | {"samples": samples, "part_of": self.whole.path},
+            run=run | {"samples": samples, "part_of": self.whole.path},
             path=str(self.output),
             name=self.name,
         )

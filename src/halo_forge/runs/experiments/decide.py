@@ -40,7 +40,7 @@ from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
-from halo_forge.runs.identity import problem_hashes, stored_hashes
+from halo_forge.runs.identity import as_object, problem_hashes, stored_hashes
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
@@ -178,6 +178,9 @@ def _prepare(
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
+            if settings.model_name:
+                model = {**as_object(entry.setting("model")), "name": name}
+                entry = entry.model_copy(update={"run": entry.run | {"model": model}})
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
