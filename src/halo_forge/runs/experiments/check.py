@@ -91,7 +91,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     sampling = source.check(output)
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
-                digests[title] = _digest(spec, {**judging.identity(), "sampling": sampling})
+                digests[title] = _digest(spec, judging, sampling)
                 by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
             # The plan shows the precision of the least precise model.
             precisions.append(max(by_model, key=lambda precision: precision.smallest_difference or math.inf))
@@ -106,9 +106,10 @@ def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Jud
     return check_and_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
 
 
-def _digest(spec: RunSpec, identity: JSONObject) -> str:
-    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
-    content = [__version__, JUDGE_REVISION, settings, identity, _file_states(spec.model)]
+def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
+    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED} | sampling
+    categories = [problem.category for problem in judging.problems.problems]  # a problem's hash leaves them out
+    content = [__version__, JUDGE_REVISION, settings, judging.identity(), categories, _file_states(spec.model)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 
 

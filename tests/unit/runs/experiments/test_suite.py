@@ -134,6 +134,13 @@ def test_new_cells_get_the_prompts_of_the_started_ones() -> None:
     found, events = measured(suite(BAD, M, samples=1))
     assert events.notes[0] == f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}"
     assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
+    assert cells(measured(suite(BAD, M, samples=1))[1])[1] == "[2/2] m on p: complete"
+
+
+def test_a_complete_cell_gets_the_new_categories_of_its_problems() -> None:
+    measured(suite(BAD, samples=1))
+    write_problems("ab", category="new")
+    assert list(measured(suite(BAD, samples=1))[0].results["bad", "p"].by_category) == ["new"]
 
 
 def test_servers_name_their_rows_and_are_not_asked_about_complete_cells() -> None:
