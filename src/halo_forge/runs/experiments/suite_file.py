@@ -25,7 +25,7 @@ from halo_forge.solvers.program.definition import shipped_programs
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
 _PATH_KEYS = (
-    "model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program",
+    "model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program", "cluster",
     "data", "train_prompts", "train_only", "teacher", "also_test", "llama_cpp",
 )  # fmt: skip
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
@@ -198,7 +198,7 @@ def _path_in_folder(value: object, folder: str) -> object:
         return value
     if value in (*MODELS, *BENCHMARKS, *problem_set_names(), *shipped_programs()):
         return value
-    prefix = SCRIPTED if value.startswith(SCRIPTED) else ""
+    prefix = next(prefix for prefix in (SCRIPTED, "@", "") if value.startswith(prefix))
     path = os.path.join(folder, value.removeprefix(prefix))
     return prefix + path if os.path.exists(path) else value
 

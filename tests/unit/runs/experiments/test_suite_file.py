@@ -185,3 +185,11 @@ def test_one_sample_or_temperature_0_keeps_greedy() -> None:
     models = [{"model": "a", "samples": 1}, {"model": "b", "temperature": 0}]
     specs = read_suite({"models": models, "benchmarks": ["demo"], "greedy": True}).specs().values()
     assert [(spec.samples_each, spec.sampling_settings().temperature) for spec in specs] == [(1, 0), (1, 0)]
+
+
+def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
+    Path("evals").mkdir()
+    Path("evals/hosts.txt").touch()
+    read = suite('model = "@hosts.txt"\ncluster = "@hosts.txt"', "evals/s.toml")
+    assert read.shared == {"model": "@evals/hosts.txt", "cluster": "@evals/hosts.txt"}
+    assert list(suite('models = ["@hosts.txt"]', "evals/s.toml").models) == ["@hosts.txt"]
