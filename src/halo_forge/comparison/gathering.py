@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from halo_forge.comparison.checks import obstacles
@@ -53,19 +53,28 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
     """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
+    # The results of `decide` repeat the runs of stages, or a part of them.
+    others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
     by_benchmark: dict[str, list[Result]] = {}
     for result in results:
         by_benchmark.setdefault(str(result.setting("problems", "name")), []).append(result)
     added: dict[str, Result] = {}
     for on_one_benchmark in by_benchmark.values():
-        added |= _comparable_stages(on_one_benchmark, files)
+        added |= _comparable_stages(on_one_benchmark, others)
     return added
 
 
-def _comparable_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
-    comparable = _comparable_with(results[0], files)
-    # `benchmark full` keeps a greedy test of the same stages in a subfolder.
-    comparable = {file: other for file, other in comparable.items() if is_greedy(other) == is_greedy(results[0])}
+def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> dict[str, Result]:
+    """Those of `others` that are comparable stages, and whose model is not among `results` already."""
+    first, own_models = results[0], [result.setting("model", "source") for result in results]
+    comparable = {}
+    for file, other in others.items():
+        model = other.setting("model", "source")
+        is_new = model is None or model not in own_models
+        # `benchmark full` keeps a greedy test of the same stages in a subfolder.
+        if is_new and is_greedy(other) == is_greedy(first) and not obstacles([first, other]):
+            comparable[file] = other
+
     numbers = stage_numbers([*results, *comparable.values()])
     own_numbers, other_numbers = numbers[: len(results)], numbers[len(results) :]
     if all(number is None for number in own_numbers):
@@ -76,7 +85,7 @@ def _comparable_stages(results: Sequence[Result], files: Sequence[str]) -> dict[
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:
     """The only result that was named, and the comparable ones in `subfolder_files`. Adds to `notes`."""
     path = quote_path(single_result.path)
-    added = _comparable_with(single_result, subfolder_files)
+    added = {file: other for file, other in _readable(subfolder_files).items() if not obstacles([single_result, other])}
     others = _show_files([file for file in subfolder_files if file not in added])
     if not added:
         note = f" (not comparable with it, in the folders below: {others})" if others else ""
@@ -89,15 +98,13 @@ def _with_comparable(single_result: Result, subfolder_files: Sequence[str], note
     return with_unique_names([single_result, *added.values()])
 
 
-def _comparable_with(result: Result, files: Sequence[str]) -> dict[str, Result]:
-    """The results in `files` that can be read and compared with `result`, by file."""
-    comparable = {}
+def _readable(files: Sequence[str]) -> dict[str, Result]:
+    """The results in those of `files` that can be read, by file."""
+    results = {}
     for file in files:
         with suppress(ResultFileError):
-            (other,) = load_results([file]).results
-            if not obstacles([result, other]):
-                comparable[file] = other
-    return comparable
+            (results[file],) = load_results([file]).results
+    return results
 
 
 def _show_files(files: Sequence[str]) -> str:

@@ -245,3 +245,11 @@ def test_a_pattern_gets_the_other_stages_on_each_of_its_benchmarks() -> None:
             write_result(Path(folder, f"{stage}-{benchmark}.json"), counts, **settings)
     names, _ = gathered(as_pattern(["r/sft-x.json", "r/sft-y.json"]))
     assert names == ["sft-x", "sft-y", "cycle_1-x", "cycle_1-y"]
+
+
+def test_a_pattern_gets_no_copy_of_a_stage() -> None:
+    for name in ("sft", "cycle_1", "backup/sft", "raft/cycle_2", "decide/cycle_2"):
+        looks = {"run.looks": {"role": "candidate"}} if name.startswith("decide") else {}
+        write_result(Path(f"r/{name}.json"), COUNTS, **{"run.model.source": f"models/{Path(name).name}"}, **looks)
+    results, _ = gather(as_pattern(["r/cycle_1.json", "r/sft.json"]))
+    assert [one.path for one in results] == ["r/sft.json", "r/cycle_1.json", "r/raft/cycle_2.json"]
