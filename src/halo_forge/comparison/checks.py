@@ -51,7 +51,7 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
     return [
-        *_test_visibility_difference(finished),
+        *_test_visibility_difference(_written_by_us(finished)),
         *_problem_differences(finished),
         *_differing_settings(results, settings),
         *_package_differences(results),
@@ -69,7 +69,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     return [
         *_unfinished_note(results),
         *_same_weights_notes(results),
-        *_protocol_warning(results),
+        *_protocol_warning(_written_by_us(results)),
         *_prompt_revision_warning(results),
         *_prompt_style_notes(results),
         *_stop_after_code_warning(results),
@@ -99,6 +99,11 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
 
 def _quote_paths(results: Sequence[Result]) -> list[Result]:
     return [result.model_copy(update={"path": quote_path(result.path)}) for result in results]
+
+
+def _written_by_us(results: Sequence[Result]) -> list[Result]:
+    """The result files of halo-forge. Only in these does the absence of a setting or a caveat mean anything."""
+    return [result for result in results if "halo_forge" in result.run]
 
 
 def common_problems(results: Sequence[Result]) -> list[str]:
@@ -160,7 +165,7 @@ def _without_hash(value: Any) -> Any:
 
 def _package_differences(results: Sequence[Result]) -> Iterator[str]:
     """Yield an obstacle if the programs could import different Python packages, because a run used ``--python``."""
-    installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in results if "halo_forge" in r.run}
+    installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in _written_by_us(results)}
     if len(set(installed.values())) > 1:
         common = frozenset.intersection(*installed.values())
         own_packages = {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()}
@@ -188,7 +193,7 @@ def _same_weights_notes(results: Sequence[Result]) -> Iterator[str]:
 
 def _protocol_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if the protocols differ, because they use different prompts and code extraction."""
-    names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
+    names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results}
     yield from _if_different("WARNING: measured with different protocols (prompt, program, limits)", names)
 
 

@@ -161,3 +161,10 @@ def test_the_order_of_the_keys_in_a_setting_does_not_matter() -> None:
 def test_values_that_differ_are_never_shown_alike(values: list[Any], shown: list[str]) -> None:
     results = [measured(str(number), sampling(system=value)) for number, value in enumerate(values)]
     assert remarks(results) == ["system: " + ", ".join(f"{text} in {i}.json" for i, text in enumerate(shown))]
+
+
+def test_no_protocol_and_no_hidden_tests_are_assumed_of_a_file_that_records_neither() -> None:
+    own = measured("a", WITH_PROTOCOL, caveats=[Caveat(VISIBLE_TESTS, "it saw them", "hide them", 2)])
+    lines = result("b", [(2, 2), (2, 2)], {"model": {"name": "b"}})  # as read from b_results.jsonl
+    assert obstacles([own, lines]) == []
+    assert not any("protocol" in line for line in remarks([own, lines]))
