@@ -150,13 +150,13 @@ def _row(
             caveats=caveats,
         )
     problems = _problems(result, ids)
-    counts = _counts(result, ids)
+    counts, observed = _counts(result, ids), _observed_counts(result, ids)
     groups = result.groups_of(ids)
     return Row(
         result=result,
         total=len(problems),
-        solved=sum(problem.c > 0 for problem in problems),
-        samples=sum(problem.n for problem in problems),
+        solved=sum(passed > 0 for _, passed in observed),
+        samples=sum(judged for judged, _ in observed),
         pass_rate=_pass_rate(result) if len(problems) == result.total else Estimate(None, None, None, len(problems), 0),
         pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
         rerun_se={k: rerun_standard_error(counts, k) for k in ks},
@@ -196,13 +196,8 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     The added metric is the pass rate after `tries` tries. If that is the row's main score already, it is the pass rate
     of the first try.
     """
-    problems = first_try(row.result).problems or {}
-    if isinstance(row.result, AfterTries):
-        # The counts after tries include estimated passes for tries without a verdict, which solve nothing.
-        solved = sum(problems[name].is_solved_within(tries) for name in ids)
-        row = replace(row, samples=sum(problems[name].n for name in ids), solved=solved)
-        tries = 1
-    counts = counts_after(problems, tries)
+    tries = 1 if isinstance(row.result, AfterTries) else tries
+    counts = counts_after(first_try(row.result).problems or {}, tries)
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
     return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
 
@@ -251,6 +246,16 @@ def _problems(result: Result, ids: Sequence[str]) -> list[ProblemCount]:
 def _counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """Each problem's ``(judged, passed)`` sample counts."""
     return [(problem.n, problem.c) for problem in _problems(result, ids)]
+
+
+def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
+    """`_counts` without the passes that `AfterTries` estimates for tries without a verdict, which solve nothing."""
+    later_tries = range(2, result.max_tries + 1) if isinstance(result, AfterTries) else ()
+    counts = []
+    for problem in _problems(first_try(result), ids):
+        later_passes = sum(count.c for number, count in problem.tries.items() if number in later_tries)
+        counts.append((problem.n, problem.c + later_passes))
+    return counts
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
@@ -307,13 +312,14 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
     groups = _groups(a, b, ids)
     test = difference(counts_a, counts_b, k, ALPHA * alpha_share, groups)
     rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
+    observed = zip(ids, _observed_counts(a, ids), _observed_counts(b, ids), strict=True)
     changes = [
         Change(name, a_passed, a_samples, b_passed, b_samples)
-        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(ids, counts_a, counts_b, strict=True)
+        for name, (a_samples, a_passed), (b_samples, b_passed) in observed
     ]
     changes.sort(key=lambda change: -abs(change.a_passed / change.a_samples - change.b_passed / change.b_samples))
     # These have the sign of a's pass rate minus b's, without rounding errors.
-    leads = [change.a_passed * change.b_samples - change.b_passed * change.a_samples for change in changes]
+    leads = [a_c * b_n - b_c * a_n for (a_n, a_c), (b_n, b_c) in zip(counts_a, counts_b, strict=True)]
     return Pair(
         a=a.name,
         b=b.name,

@@ -281,3 +281,12 @@ def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() ->
     needed = margin.samples_to_settle([0.5, -0.5, 0, 0] * 25, 2, rerun_se, rule.is_settled, 0.025)
     assert needed is not None
     assert (candidate.samples_needed, candidate.samples_may_decide) == (needed, True)
+
+
+def test_a_try_without_a_verdict_solves_no_problem() -> None:
+    def after_two(name: str, *second_tries: Any) -> Result:
+        return with_fields(result(name, [(3, 0), (3, 0)], RUN | {"tries": 2}), tries=list(second_tries))
+
+    none_passed = {2: {"n": 3, "c": 0}}
+    results = [after_two("b", none_passed, none_passed), after_two("a", {2: {"n": 2, "c": 1}}, {})]
+    assert side_by_side(results, tries=2).pairs[0].gained == (Change("p0", 1, 3, 0, 3),)
