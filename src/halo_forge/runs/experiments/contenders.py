@@ -5,6 +5,7 @@ Each leaves an ordinary result in the decision's folder. Files outside that fold
 
 from __future__ import annotations
 
+import glob
 import random
 import shutil
 import statistics
@@ -17,14 +18,18 @@ from typing import Any
 
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
+from halo_forge.runs.identity import problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
+from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import RunFiles, store_errors
+from halo_forge.store.identity import read_identity
 from halo_forge.types import Problem
 from halo_forge.types.events import Event, Finished, Listener, Note, Progress
 
@@ -98,6 +103,21 @@ class SampledModel:
         is_partial_run_note = isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE)
         if not isinstance(event, Finished) and not is_partial_run_note:  # both are only about one stage
             self.listener(event)
+
+
+def earlier_runs(name: str, problems: ProblemSet) -> list[RunFiles]:
+    """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
+    others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
+    prompts = problem_hashes(problems)["prompts"]
+    runs = []
+    for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
+        with suppress(StoreError, OSError):
+            run = RunFiles.of(path)
+            # Resuming checks the other settings, but only the prompts of the first look.
+            stored = stored_hashes(read_identity(run) or {})["prompts"]
+            if stored and run.samples.is_file() and all(stored[key] == prompts[key] for key in stored.keys() & prompts):
+                runs.append(run)
+    return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
 def _copy_run(run: RunFiles, copy: RunFiles) -> None:

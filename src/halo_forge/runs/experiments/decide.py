@@ -8,13 +8,11 @@ Only these two runs are needed to resume: the analyses are repeated on their sto
 
 from __future__ import annotations
 
-import glob
 import hashlib
 import math
 import os
 import threading
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from statistics import fmean
@@ -25,10 +23,9 @@ from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
 from halo_forge.comparison.statistics import by_group
-from halo_forge.errors import EngineError, StoreError, TooFewProblems, UserError, pluralise, quote_path
+from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
-from halo_forge.problems import ProblemSet
 from halo_forge.report.decision_text import to_json
 from halo_forge.report.numbers import format_points
 from halo_forge.results import load_results
@@ -37,18 +34,16 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.dry_run import plan_without_engines
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
-from halo_forge.runs.experiments.contenders import SampledModel, StoredResult
+from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
-from halo_forge.runs.identity import as_object, problem_hashes, stored_hashes
+from halo_forge.runs.identity import as_object
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
-from halo_forge.store import RunFiles
-from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
 from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
@@ -191,7 +186,7 @@ def _prepare(
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
                 changes["max_tokens"] = entry.for_problems(problem_set.problems).sampling_settings().max_tokens
             run = RunSpec(**entry.given() | changes)
-            earlier = _earlier_runs(name, problem_set)
+            earlier = earlier_runs(name, problem_set)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
@@ -286,21 +281,6 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     if output == "-" or folder.suffix == ".json" or (os.path.exists(folder) and not folder.is_dir()):
         raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
     return folder
-
-
-def _earlier_runs(name: str, problems: ProblemSet) -> list[RunFiles]:
-    """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
-    others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
-    prompts = problem_hashes(problems)["prompts"]
-    runs = []
-    for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
-        with suppress(StoreError, OSError):
-            run = RunFiles.of(path)
-            # Resuming checks the other settings, but only the prompts of the first look.
-            stored = stored_hashes(read_identity(run) or {})["prompts"]
-            if stored and run.samples.is_file() and all(stored[key] == prompts[key] for key in stored.keys() & prompts):
-                runs.append(run)
-    return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
 def _check_stored_result(result: Result, other: RunSpec) -> None:
