@@ -14,7 +14,7 @@ from typing import Any
 from halo_forge._util.truncate import excerpt
 from halo_forge.errors import quote_path
 from halo_forge.results.caveats import VISIBLE_TESTS
-from halo_forge.results.revisions import describe_judges, prompt_revision_of, revisions_of
+from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
@@ -90,7 +90,7 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_problem_differences(results),
         *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
         *_package_differences(results),
-        *_judge_revision_differences(results),
+        *_if_different("verdicts", {result.path: describe_judges(result) for result in results}),
         *_prompt_revision_warning(results),
         *_prompt_style_notes(results),
         *_stop_after_code_warning(results),
@@ -170,11 +170,6 @@ def _package_differences(results: Sequence[Result]) -> Iterator[str]:
         common = frozenset.intersection(*installed.values())
         own_packages = {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()}
         yield _values_by_file("packages that differ", own_packages)
-
-
-def _judge_revision_differences(results: Sequence[Result]) -> Iterator[str]:
-    if len(set(map(revisions_of, results))) > 1:
-        yield _values_by_file("verdicts", {result.path: describe_judges(result) for result in results})
 
 
 def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
