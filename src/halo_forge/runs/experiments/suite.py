@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import math
+import os
 import threading
 from collections import Counter
 from collections.abc import Mapping
@@ -38,7 +39,8 @@ from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
 _Cell = tuple[str, str]  # a model and a benchmark
-_COMPLETE_CELLS_FILE = ".complete"  # a file in the suite's folder, with a digest of each complete cell
+# A file in the suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
+_COMPLETE_CELLS_FILE = ".complete"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +78,11 @@ def run_suite(
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
-    complete_cells = _CompleteCells(suite.folder / _COMPLETE_CELLS_FILE)
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
         must_run = fresh or rejudge or spec.retry_refused or spec.track
-        if not must_run and (stored_result := complete_cells.result(spec, digest)) is not None:
+        if not must_run and (stored_result := _complete_result(suite, spec, digest)) is not None:
             listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
             results[cell] = stored_result
             continue
@@ -90,7 +91,7 @@ def run_suite(
         if result is not None:
             results[cell] = result
         if failure is None:
-            complete_cells.add(spec, digest)
+            _record_as_complete(suite, spec, digest)
         else:
             failures[cell] = failure
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
@@ -210,30 +211,18 @@ def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
 
 
-class _CompleteCells:
-    """A file that records which runs of a suite are complete, and with which inputs, so that they can be skipped.
+def _complete_result(suite: Suite, spec: RunSpec, inputs_hash: str) -> Result | None:
+    """The stored result of `spec`, if it was recorded as complete with these inputs; otherwise ``None``."""
+    with contextlib.suppress(OSError, ResultFileError):
+        if _line_of(spec, inputs_hash) in (suite.folder / _COMPLETE_CELLS_FILE).read_bytes():
+            return load_results([str(spec.output)]).results[0]
+    return None
 
-    Losing the file is harmless: each run is then resumed, which only costs loading its model.
-    """
 
-    def __init__(self, file: Path) -> None:
-        self._file = file
-        self._digests: set[str] = set()
-        with contextlib.suppress(OSError, ValueError):
-            self._digests = set(file.read_text().split())
+def _record_as_complete(suite: Suite, spec: RunSpec, inputs_hash: str) -> None:
+    file = suite.folder / _COMPLETE_CELLS_FILE
+    write_file(file, _line_of(spec, inputs_hash) + (file.read_bytes() if os.access(file, os.R_OK) else b""))
 
-    def result(self, spec: RunSpec, inputs_hash: str) -> Result | None:
-        """The stored result of `spec`, if it was recorded as complete with this digest; otherwise ``None``."""
-        with contextlib.suppress(OSError, ResultFileError):
-            if self._digest(spec, inputs_hash) in self._digests:
-                return load_results([str(spec.output)]).results[0]
-        return None
 
-    def add(self, spec: RunSpec, inputs_hash: str) -> None:
-        """Record that the stored result of `spec` is complete for the digest `inputs_hash`."""
-        self._digests.add(self._digest(spec, inputs_hash))
-        write_file(self._file, "".join(f"{digest}\n" for digest in sorted(self._digests)).encode())
-
-    @staticmethod
-    def _digest(spec: RunSpec, inputs_hash: str) -> str:
-        return hashlib.sha256(inputs_hash.encode() + Path(str(spec.output)).read_bytes()).hexdigest()
+def _line_of(spec: RunSpec, inputs_hash: str) -> bytes:
+    return hashlib.sha256(inputs_hash.encode() + Path(str(spec.output)).read_bytes()).hexdigest().encode() + b"\n"
