@@ -47,7 +47,8 @@ def simulate(
         pairs = list((counts_after(counts, 2) or {}).values())
         rate = mean_pass_at_k(pairs, 1)
         rates, again = [c / total for total, c in pairs], [pass_at_k(n, int(c), 2) for c in first]
-        ours, paired_t = margin_interval(np.subtract(rates, again).tolist()), interval(rates, again)
+        gaps = np.subtract(rates, again).tolist()
+        ours, paired_t = margin_interval(gaps), interval(gaps)
         covered = [
             low <= truth <= high for truth, (low, high) in ((after, rate.bounds), (gain, ours), (gain, paired_t))
         ]

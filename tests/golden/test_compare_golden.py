@@ -79,14 +79,14 @@ def test_the_interval_is_the_paired_t(problems: int) -> None:
     rng = np.random.default_rng(problems)
     a, b = rng.random((2, problems)) / 2
     expected = ttest_rel(a, b).confidence_interval()
-    low, high = interval(a.tolist(), b.tolist())
+    low, high = interval((a - b).tolist())
     assert low == pytest.approx(max(-1, expected.low), rel=1e-9)
     assert high == pytest.approx(min(1, expected.high), rel=1e-9)
 
 
 def test_the_interval_where_all_differ_alike() -> None:
-    assert interval([1.0] * 5, [0.0] * 5) == (pytest.approx(1 - 2 * (1 - 0.05**0.2)), 1.0)
-    low, high = interval([0.5] * 20, [0.25] * 20)
+    assert interval([1.0] * 5) == (pytest.approx(1 - 2 * (1 - 0.05**0.2)), 1.0)
+    low, high = interval([0.25] * 20)
     assert low is not None
     assert high is not None
     assert low < 0.25 < high

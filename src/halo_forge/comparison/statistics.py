@@ -59,7 +59,7 @@ def difference(
     gaps = score_gaps(a, b, k)
     if groups is not None and len(set(groups)) < len(groups):
         return clustered_mean(gaps, groups, alpha)
-    low, high = interval(gaps, [0.0] * len(gaps), alpha)
+    low, high = interval(gaps, alpha)
     return Difference(_mean(gaps), low, high, *sign_flip(a, b, k))
 
 
@@ -74,28 +74,28 @@ def _mean(gaps: Sequence[float]) -> float:
     return mean if abs(mean) > ROUNDING else 0.0  # so that rounding errors do not break a tie
 
 
-def interval(a: Sequence[float], b: Sequence[float], alpha: float = ALPHA) -> tuple[float, float] | tuple[None, None]:
-    """95% interval of the mean of ``a - b``: paired t, as in `scipy.stats.ttest_rel`. `alpha` replaces the 5%.
+def interval(
+    gaps: Sequence[float], alpha: float = ALPHA, groups: Sequence[Hashable] | None = None
+) -> tuple[float, float] | tuple[None, None]:
+    """95% interval of the mean of `gaps`: paired t, as in `scipy.stats.ttest_rel`. `alpha` replaces the 5%.
 
     If every problem differs by the same d, t would give an interval of width 0. Instead, the interval assumes that,
     with 95% confidence, at most ``1 - .05**(1/P)`` of all problems behave differently from these P, and that their
-    differences lie between -1 and 1. A single problem has no interval.
+    differences lie between -1 and 1. A single problem has no interval. For `groups`, see `clustered_mean`.
     """
-    if len(a) < 2:
+    clusters = by_group(gaps, range(len(gaps)) if groups is None else groups)
+    if (count := len(clusters)) < 2:
         return None, None
-    gaps = [x - y for x, y in zip(a, b, strict=True)]
-    if max(gaps) - min(gaps) <= ROUNDING:
-        share = 1 - alpha ** (1 / len(gaps))
-        return gaps[0] - share * (1 + gaps[0]), gaps[0] + share * (1 - gaps[0])
-    mean = fmean(gaps)
-    variance = math.fsum((gap - mean) ** 2 for gap in gaps) / (len(gaps) - 1)
-    return _t_interval(mean, math.sqrt(variance / len(gaps)), len(gaps), alpha)
+    mean, means = _mean(gaps), [fmean(cluster) for cluster in clusters]
+    if max(means) - min(means) <= ROUNDING:
+        share = 1 - alpha ** (1 / count)
+        return mean - share * (1 + mean), mean + share * (1 - mean)
 
-
-def _t_interval(mean: float, standard_error: float, observations: int, alpha: float) -> tuple[float, float]:
     from scipy.special import stdtrit  # importing scipy.stats takes a second, and most comparisons do not need it
 
-    half_width = float(stdtrit(observations - 1, 1 - alpha / 2)) * standard_error
+    deviations = (math.fsum(gap - mean for gap in cluster) for cluster in clusters)
+    standard_error = math.sqrt(count / (count - 1) * math.fsum(u * u for u in deviations)) / len(gaps)
+    half_width = float(stdtrit(count - 1, 1 - alpha / 2)) * standard_error
     return max(-1.0, mean - half_width), min(1.0, mean + half_width)
 
 
@@ -206,19 +206,12 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: flo
     """
     if not gaps or len(gaps) != len(groups):
         raise ValueError(f"need a group for each gap, at least one, got {len(gaps)} and {len(groups)}")
-    mean = _mean(gaps)
     clusters = by_group(gaps, groups)
-    count, means = len(clusters), [fmean(cluster) for cluster in clusters]
-    if max(means) - min(means) <= ROUNDING:  # one cluster or no variance, the cases for which `interval` has rules
-        low, high = interval([mean] * count, [0.0] * count, alpha)
-    else:
-        deviations = (math.fsum(gap - mean for gap in cluster) for cluster in clusters)
-        error = math.sqrt(count / (count - 1) * math.fsum(u * u for u in deviations)) / len(gaps)
-        low, high = _t_interval(mean, error, count, alpha)
+    low, high = interval(gaps, alpha, groups)
     p_value, method = _permutation_test(list(map(math.fsum, clusters)))
     if low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
-        low, high = widen_interval(low, high, means, alpha)
-    return Difference(mean, low, high, p_value, method)
+        low, high = widen_interval(low, high, list(map(fmean, clusters)), alpha)
+    return Difference(_mean(gaps), low, high, p_value, method)
 
 
 def by_group(gaps: Sequence[float], groups: Sequence[Hashable]) -> list[list[float]]:

@@ -32,8 +32,8 @@ def test_twice_the_same_problem_is_one_observation() -> None:
     single = gaps(counts(1), counts(2))
     double = [gap for gap in single for _ in range(2)]
     found = clustered_mean(double, [number // 2 for number in range(80)])
-    assert (found.low, found.high) == pytest.approx(interval(single, [0.0] * 40))
-    assert interval(double, [0.0] * 80)[0] > found.low  # type: ignore[operator]
+    assert (found.low, found.high) == pytest.approx(interval(single))
+    assert interval(double)[0] > found.low  # type: ignore[operator]
 
 
 def test_a_cluster_whose_gaps_cancel_tells_nothing() -> None:
@@ -73,7 +73,7 @@ def test_coverage_where_problems_of_a_cluster_go_together() -> None:
                 groups.append(cluster)
         found = clustered_mean(some, groups)
         held += found.low <= 0 <= found.high  # type: ignore[operator]
-        low, high = interval(some, [0.0] * len(some))
+        low, high = interval(some)
         held_alone += low <= 0 <= high  # type: ignore[operator]
     assert held >= 270
     assert held_alone < 250
