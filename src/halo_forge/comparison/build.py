@@ -108,10 +108,7 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
     candidate = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
-    observations_needed = margin.problems_to_settle(gaps, rule.is_settled, alpha)
-    if observations_needed is not None:
-        more_problems = _observations_to_problems(observations_needed - len(gaps), pair, gaps)
-        candidate = replace(candidate, more_problems=more_problems)
+    candidate = replace(candidate, more_problems=margin.more_problems(gaps, pair.problems or 0, rule.is_settled, alpha))
     if pair.rerun_se is None:
         return candidate
     return replace(
@@ -119,11 +116,6 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
         samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
         samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
     )
-
-
-def _observations_to_problems(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
-    """The number of problems that yield this many `observations`, at the average group size of `pair`."""
-    return math.ceil(observations * (pair.problems or 0) / len(gaps))
 
 
 def paired(a: Result, b: Result, k: int) -> Pair:
@@ -286,7 +278,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
         low, high = widen_interval(low, high, gaps, holm_alpha if excludes_0 else alpha)
     detectable = power(gaps, holm_alpha, is_detected=distinguishable)
-    needed = detectable.problems_needed
+    needed = detectable.problems_needed  # observations, each of which has several problems if they form groups
     return replace(
         pair,
         low=low,
@@ -296,7 +288,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
         differing=differing(gaps),
         fewest_differing=fewest_differing(holm_alpha),
         smallest_gap=detectable.smallest_gap,
-        problems_needed=None if needed is None else _observations_to_problems(needed, pair, gaps),
+        problems_needed=None if needed is None else math.ceil(needed * (pair.problems or 0) / len(gaps)),
     )
 
 

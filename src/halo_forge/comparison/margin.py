@@ -65,6 +65,12 @@ def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = A
     return smallest_sufficient(len(gaps) + 1, _MAX_PROBLEMS, is_enough)
 
 
+def more_problems(gaps: Sequence[float], problems: int, settles: Settles, alpha: float) -> int | None:
+    """`problems_to_settle` beyond the present `problems`, whose groups have the mean differences `gaps`."""
+    needed = problems_to_settle(gaps, settles, alpha)
+    return None if needed is None else math.ceil((needed - len(gaps)) * problems / len(gaps))
+
+
 def samples_to_settle(
     gaps: Sequence[float], samples: int, rerun_se: float, settles: Settles, alpha: float = ALPHA
 ) -> int | None:

@@ -9,7 +9,6 @@ Only these two runs are needed to resume: the analyses are repeated on their sto
 from __future__ import annotations
 
 import hashlib
-import math
 import os
 import threading
 from collections.abc import Mapping, Sequence
@@ -22,7 +21,7 @@ from halo_forge.comparison import margin, side_by_side
 from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
-from halo_forge.comparison.statistics import by_group
+from halo_forge.comparison.statistics import by_group, score_gaps
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
@@ -104,10 +103,8 @@ def decide(
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
     more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
-        gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
-        deltas = [fmean(members) for members in by_group(gaps, groups)]
-        needed = margin.problems_to_settle(deltas, question.is_settled, planned[-1].alpha)
-        more_problems = None if needed is None else math.ceil((needed - len(deltas)) * len(problem_ids) / len(deltas))
+        gaps = [fmean(members) for members in by_group(score_gaps(candidate, baseline, 1), groups)]
+        more_problems = margin.more_problems(gaps, len(problem_ids), question.is_settled, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     if settings.fresh:
