@@ -25,6 +25,7 @@ from halo_forge.comparison.statistics import by_group, score_gaps
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
+from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
 from halo_forge.report.numbers import format_points
 from halo_forge.results import load_results
@@ -284,7 +285,7 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
-    if "sampling" in result.run and other.is_agent != (result.agent is not None):
+    if "sampling" in result.run and other.is_agent != is_agent(result):
         way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")
         raise UserError(f"{path} was measured with {way}; give {advice}")
     tokens = result.setting("sampling", "max_tokens")

@@ -446,3 +446,8 @@ def test_a_stored_baseline_gets_its_given_name_and_only_its_first_tries_count() 
     decision, _ = decided("bad.json", SAME, model_name=["old", "new"])
     assert (decision.baseline.name, decision.candidate.name) == ("old", "new")
     assert (decision.baseline.max_tries, decision.comparison.remarks) == (1, ())
+
+
+def test_a_part_of_an_agents_result_needs_an_agent_as_its_candidate() -> None:
+    part = result("x", [(1, 1)], {"sampling": {"agent": {"max_steps": 5}}})  # it has no counts of episodes
+    assert refusal(planned, part, GOOD) == "x.json was measured with an agent; give --agent"
