@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
+from halo_forge.types.plan import total
 
 _LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1", "0.0.0.0", "::")  # servers such as vLLM print the last two
 
@@ -136,17 +137,13 @@ def _server_host(result: Result) -> str | None:
 
 
 def _largest(values: Iterable[float | None]) -> float | None:
-    return max(_all_or_nothing(values), default=None)
+    amounts = list(values)
+    return None if None in amounts else max(filter(None, amounts), default=0.0)
 
 
 def _ratio(dividends: Iterable[float | None], divisors: Iterable[float | None]) -> float | None:
-    numerators, denominator = _all_or_nothing(dividends), sum(_all_or_nothing(divisors))
-    return sum(numerators) / denominator if numerators and denominator else None
-
-
-def _all_or_nothing(values: Iterable[float | None]) -> list[float]:
-    value_list = list(values)
-    return [] if None in value_list else [value for value in value_list if value is not None]
+    numerator, denominator = total(dividends), total(divisors)
+    return numerator / denominator if numerator is not None and denominator else None
 
 
 RESOURCES = (
