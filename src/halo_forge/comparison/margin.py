@@ -45,8 +45,6 @@ def with_sign(sign: float, low: float, high: float) -> tuple[float, float]:
 
 def grouped_interval(gaps: Sequence[float], groups: Sequence[str] | None, alpha: float = ALPHA) -> tuple[float, float]:
     """`margin_interval` where the problems of one group are one observation."""
-    if groups is None:
-        return margin_interval(gaps, alpha)
     low, high = margin_interval([fmean(members) for members in by_group(gaps, groups)], alpha)
     return min(low, fmean(gaps)), max(high, fmean(gaps))  # groups of different sizes have another mean
 

@@ -83,7 +83,7 @@ def interval(
     with 95% confidence, at most ``1 - .05**(1/P)`` of all problems behave differently from these P, and that their
     differences lie between -1 and 1. A single problem has no interval. For `groups`, see `clustered_mean`.
     """
-    clusters = by_group(gaps, range(len(gaps)) if groups is None else groups)
+    clusters = by_group(gaps, groups)
     if (count := len(clusters)) < 2:
         return None, None
     mean, means = _mean(gaps), [fmean(cluster) for cluster in clusters]
@@ -214,10 +214,10 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: flo
     return Difference(_mean(gaps), low, high, p_value, method)
 
 
-def by_group(gaps: Sequence[float], groups: Sequence[Hashable]) -> list[list[float]]:
-    """The gaps of each group."""
+def by_group(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> list[list[float]]:
+    """The gaps of each group. Without `groups`, each gap is a group of its own."""
     members: dict[Hashable, list[float]] = {}
-    for gap, group in zip(gaps, groups, strict=True):
+    for gap, group in zip(gaps, groups or range(len(gaps)), strict=True):
         members.setdefault(group, []).append(gap)
     return list(members.values())
 
