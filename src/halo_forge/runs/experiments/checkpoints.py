@@ -66,15 +66,11 @@ def _by_step(results: list[Result]) -> list[Result]:
     return sorted(results, key=lambda result: step_of(Path(result.path).with_suffix("")) or 0)
 
 
-def _checkpoints_in(folder: Path) -> list[Path]:
-    found = (path for path in folder.glob("checkpoint-*") if step_of(path) is not None and path.is_dir())
-    return sorted(found, key=lambda path: step_of(path) or 0)
-
-
 def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
     if not folder.is_dir():
         raise ModelError(f"there is no folder {quote_path(str(folder))}; give the trainer's output folder")
-    if not (checkpoints := _checkpoints_in(folder)):
+    found = [path for path in folder.glob("checkpoint-*") if step_of(path) is not None and path.is_dir()]
+    if not (checkpoints := sorted(found, key=lambda path: step_of(path) or 0)):
         runs = sorted(path.parent for path in folder.glob("*/checkpoint-*"))  # ms-swift has a subfolder for each run
         advice = f"give a run's folder, such as {runs[-1]}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:

@@ -77,7 +77,9 @@ class SampledModel:
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
-                _delete_run(own)  # it may not fit, and would then block the next attempt
+                for file in own.all():  # a copy that does not fit would block the next attempt
+                    file.unlink(missing_ok=True)
+                shutil.rmtree(own.tries, ignore_errors=True)
                 if not isinstance(error, StoreError):
                     raise
                 self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
@@ -128,12 +130,6 @@ def _copy_run(run: RunFiles, copy: RunFiles) -> None:
                 shutil.copyfile(source, target)
         if run.tries.is_dir():
             shutil.copytree(run.tries, copy.tries, copy_function=shutil.copyfile)
-
-
-def _delete_run(run: RunFiles) -> None:
-    for file in run.all():
-        file.unlink(missing_ok=True)
-    shutil.rmtree(run.tries, ignore_errors=True)
 
 
 @dataclass(frozen=True, slots=True)
