@@ -121,24 +121,22 @@ def _test_visibility_difference(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
-    problems_by_path = {result.path: result.problems for result in results if result.problems is not None}
-    all_ids = dict.fromkeys(name for problems in problems_by_path.values() for name in problems)
+    with_counts = [(result, result.problems) for result in results if result.problems is not None]
+    all_ids = dict.fromkeys(name for _, problems in with_counts for name in problems)
     common = common_problems(results)
     if len(common) < len(all_ids):
-        lacking = ((name, path) for name in all_ids for path, ids in problems_by_path.items() if name not in ids)
-        absent, path = next(lacking)
-        # An incomplete result may lack problems for that reason.
-        unjudged = next(result.missing + result.unscored for result in results if result.path == path)
+        absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
+        unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
         hint = f", where {unjudged} samples are missing or not judged; run its command again" if unjudged else ""
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
-            f"in {path}{hint})"
+            f"in {lacking.path}{hint})"
         )
-    hashes = {name: {problems[name].hash for problems in problems_by_path.values()} - {None} for name in common}
+    hashes = {name: {problems[name].hash for _, problems in with_counts} - {None} for name in common}
     if edited := [name for name in common if len(hashes[name]) > 1]:
         yield f"different problems under the same ids: {len(edited)} of {len(common)} ({_show(edited[0])[0]})"
     totals = {result.path: result.total for result in results if result.total is not None}
-    if len(problems_by_path) < len(results):  # some have only totals, so their ids could not be compared
+    if len(with_counts) < len(results):  # some have only totals, so their ids could not be compared
         yield from _if_different("number of problems", totals)
 
 
@@ -248,12 +246,11 @@ def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
 def _energy_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if energy was measured on different devices, for example with and without the CPU."""
     names = {"gpu_energy_wh": "GPU", "cpu_energy_wh": "CPU"}
-    devices_by_path = {
-        result.path: " and ".join(name for key, name in names.items() if getattr(result.hardware, key) is not None)
-        for result in results
-        if result.energy_wh is not None
-    }
-    known = {path: devices for path, devices in devices_by_path.items() if devices}
+    known = {}
+    for result in results:
+        devices = [name for key, name in names.items() if getattr(result.hardware, key, None) is not None]
+        if devices and result.energy_wh is not None:
+            known[result.path] = " and ".join(devices)
     yield from _if_different("energy was measured on different devices", known)
 
 
