@@ -85,7 +85,7 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
             continue
         a, b = results[pair.a], results[pair.b]
         gaps = _observations(a, b, ids, comparison.k)
-        samples = min(n for n, _ in _counts(a, ids) + _counts(b, ids))
+        samples = min(n for n, _ in sample_counts(a, ids) + sample_counts(b, ids))
         candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
@@ -142,7 +142,7 @@ def _row(
             caveats=caveats,
         )
     problems = _problems(result, ids)
-    counts, observed = _counts(result, ids), _observed_counts(result, ids)
+    counts, observed = sample_counts(result, ids), _observed_counts(result, ids)
     groups = result.groups_of(ids)
     return Row(
         result=result,
@@ -235,13 +235,13 @@ def _problems(result: Result, ids: Sequence[str]) -> list[ProblemCount]:
     return [result.problems[name] for name in ids]
 
 
-def _counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
+def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """Each problem's ``(judged, passed)`` sample counts."""
     return [(problem.n, problem.c) for problem in _problems(result, ids)]
 
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
-    """`_counts` without the passes that `AfterTries` estimates for tries without a verdict, which solve nothing."""
+    """`sample_counts` without the passes that `AfterTries` estimates for tries without a verdict, which solve nothing."""
     later_tries = range(2, result.max_tries + 1) if isinstance(result, AfterTries) else ()
     counts = []
     for problem in _problems(first_try(result), ids):
@@ -257,7 +257,7 @@ def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
 
 
 def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
-    gaps = score_gaps(_counts(a, ids), _counts(b, ids), k)
+    gaps = score_gaps(sample_counts(a, ids), sample_counts(b, ids), k)
     return [fmean(members) for members in by_group(gaps, _groups(a, b, ids))]
 
 
@@ -299,7 +299,7 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
         return Pair(a.name, b.name, why_not=why_not)
     if not ids:
         return Pair(a.name, b.name, why_not="they have no problem in common")
-    counts_a, counts_b = _counts(a, ids), _counts(b, ids)
+    counts_a, counts_b = sample_counts(a, ids), sample_counts(b, ids)
     alpha_share = _interim_alpha_share(a, b)
     groups = _groups(a, b, ids)
     test = difference(counts_a, counts_b, k, ALPHA * alpha_share, groups)
@@ -354,6 +354,6 @@ def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[
     categories = []
     for category in sorted(members, key=natural_sort_key):
         member_ids = members[category]
-        scores = {r.name: mean_pass_at_k(_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
+        scores = {r.name: mean_pass_at_k(sample_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
         categories.append(Category(category, len(member_ids), scores))
     return tuple(categories)

@@ -110,7 +110,15 @@ def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     categories = [problem.category for problem in judging.problems.problems]  # a problem's hash leaves them out
-    content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), categories, _file_states(spec.model)]
+    content = [
+        __version__,
+        JUDGE_REVISION,
+        settings,
+        sampling,
+        judging.identity(),
+        categories,
+        _file_states(spec.model),
+    ]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 
 

@@ -18,6 +18,7 @@ from statistics import fmean
 from typing import Any
 
 from halo_forge.comparison import margin, side_by_side
+from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
@@ -96,7 +97,8 @@ def decide(
             results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result, look)
         problem_ids = _comparable_problems(results)
-        baseline, candidate = (_counts(result, problem_ids, settings.max_tries) for result in results)
+        scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
+        baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
         groups = [design.groups[name] for name in problem_ids]
         evidence.append(examine(baseline, candidate, look, planned[-1], question, groups))
         if question.is_over(evidence[-1]):
@@ -357,9 +359,3 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
     if reasons := obstacles(shared):
         raise UserError(f"not comparable: {'; '.join(reasons)}; give the options of the result that exists")
     return names
-
-
-def _counts(result: Result, names: Sequence[str], tries: int) -> list[tuple[int, int]]:
-    """For each problem, the number of samples (n) and of those that passed (c) within `tries` tries."""
-    problems = (result if tries == 1 else AfterTries.of(result, tries)).problems or {}
-    return [(problems[name].n, problems[name].c) for name in names]
