@@ -241,7 +241,7 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
-    """`sample_counts` without the passes that `AfterTries` estimates for tries without a verdict, which solve nothing."""
+    """`sample_counts` without the estimated passes of tries that have no verdict, because those solve nothing."""
     later_tries = range(2, result.max_tries + 1) if isinstance(result, AfterTries) else ()
     counts = []
     for problem in _problems(first_try(result), ids):

@@ -126,8 +126,6 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     if gaps is None:
         return _permutation_test(score_gaps(a, b, k))
     nonzero = [gap for gap in gaps if gap]
-    if not nonzero:
-        return 1.0, Method.EXACT
     if len({abs(gap) for gap in nonzero}) == 1:  # all have the same size, so only their signs count
         from scipy.stats import binomtest
 

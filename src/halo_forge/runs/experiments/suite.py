@@ -10,7 +10,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import math
-import os
 import threading
 from collections import Counter
 from collections.abc import Mapping
@@ -221,7 +220,7 @@ def _complete_result(suite: Suite, spec: RunSpec, inputs_hash: str) -> Result | 
 
 def _record_as_complete(suite: Suite, spec: RunSpec, inputs_hash: str) -> None:
     file = suite.folder / _COMPLETE_CELLS_FILE
-    write_file(file, _line_of(spec, inputs_hash) + (file.read_bytes() if os.access(file, os.R_OK) else b""))
+    write_file(file, _line_of(spec, inputs_hash) + (file.read_bytes() if file.exists() else b""))
 
 
 def _line_of(spec: RunSpec, inputs_hash: str) -> bytes:

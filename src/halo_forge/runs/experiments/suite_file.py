@@ -61,9 +61,8 @@ class Suite:
 
     def with_outputs(self, output: str | os.PathLike[str] | None, html: str | os.PathLike[str] | None) -> Suite:
         """A copy of the suite with another output folder and HTML report; ``None`` keeps the current one."""
-        given = {
-            name: expand_user_path(path) for name, path in (("output", output), ("html", html)) if path is not None
-        }
+        paths = {"output": output, "html": html}
+        given = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
         return replace(self, shared=self.shared | given)
 
     def cell(self, model: str, benchmark: str) -> dict[str, Any]:
@@ -184,9 +183,8 @@ def _parse_table(
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
-        settings[name] = _path_in_folder(expand_user_path(value), folder) if name in _PATH_KEYS else value
-        if name in _SUITE_KEYS:
-            settings[name] = expand_user_path(value)
+        expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
+        settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
     return settings
 
 

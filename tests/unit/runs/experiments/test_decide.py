@@ -408,9 +408,10 @@ def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.Mo
         raise KeyboardInterrupt
 
     run(model=BAD, samples=1, output=None, seed=9)
-    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+    with monkeypatch.context() as patch:
         patch.setattr(FromModel, "open", stop)
-        decided(BAD, SAME, max_samples=1)
+        with pytest.raises(KeyboardInterrupt):
+            decided(BAD, SAME, max_samples=1)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8
 
 
