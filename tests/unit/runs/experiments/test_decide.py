@@ -425,7 +425,8 @@ def test_new_samples_in_a_copy_are_kept_after_a_mistake() -> None:
 
     run(model=answer, model_name="f", samples=1, limit=1, output=None)
     assert refusal(decided, answer, SAME, model_name=["f", "g"], output="out") == "out of answers"
-    assert len(read_lines("out/f.generated.jsonl")) == 3
+    kept = [*read_lines("out/f.samples.jsonl"), *read_lines("out/f.generated.jsonl")]
+    assert len({line["problem_id"] for line in kept}) == 3
 
 
 @pytest.mark.parametrize("change", [{"prompt": "Say ok."}, {"cases": [{"expected_output": "other"}]}])

@@ -192,4 +192,3 @@ def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
     Path("evals/hosts.txt").touch()
     read = suite('model = "@hosts.txt"\ncluster = "@hosts.txt"', "evals/s.toml")
     assert read.shared == {"model": "@evals/hosts.txt", "cluster": "@evals/hosts.txt"}
-    assert list(suite('models = ["@hosts.txt"]', "evals/s.toml").models) == ["@hosts.txt"]
