@@ -65,21 +65,18 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
 
 
 def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> dict[str, Result]:
-    """Those of `others` that are comparable stages, and whose model is not among `results` already."""
-    first, own_models = results[0], [result.setting("model", "source") for result in results]
-    comparable = {}
-    for file, other in others.items():
-        model = other.setting("model", "source")
-        is_new = model is None or model not in own_models
-        # `benchmark full` keeps a greedy test of the same stages in a subfolder.
-        if is_new and is_greedy(other) == is_greedy(first) and not obstacles([first, other]):
-            comparable[file] = other
-
-    numbers = stage_numbers([*results, *comparable.values()])
-    own_numbers, other_numbers = numbers[: len(results)], numbers[len(results) :]
-    if all(number is None for number in own_numbers):
+    # `benchmark full` keeps a greedy test of the same stages in a subfolder.
+    alike = {file: other for file, other in others.items() if is_greedy(other) == is_greedy(results[0])}
+    comparable = {file: other for file, other in alike.items() if not obstacles([results[0], other])}
+    candidates = [*results, *comparable.values()]
+    numbers = stage_numbers(candidates)
+    if all(number is None for number in numbers[: len(results)]):
         return {}
-    return {file: comparable[file] for file, stage in zip(comparable, other_numbers, strict=True) if stage is not None}
+
+    # A copy has the same stage and the same model. A server may give all stages the same name.
+    keys = [(number, result.setting("model", "source")) for number, result in zip(numbers, candidates, strict=True)]
+    own_keys, key_by_file = keys[: len(results)], dict(zip(comparable, keys[len(results) :], strict=True))
+    return {file: comparable[file] for file, key in key_by_file.items() if key[0] is not None and key not in own_keys}
 
 
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:

@@ -253,3 +253,9 @@ def test_a_pattern_gets_no_copy_of_a_stage() -> None:
         write_result(Path(f"r/{name}.json"), COUNTS, **{"run.model.source": f"models/{Path(name).name}"}, **looks)
     results, _ = gather(as_pattern(["r/cycle_1.json", "r/sft.json"]))
     assert [one.path for one in results] == ["r/sft.json", "r/cycle_1.json", "r/raft/cycle_2.json"]
+
+
+def test_stages_behind_one_server_are_no_copies() -> None:
+    for name in ("sft", "base", "raft/cycle_1"):
+        write_result(Path(f"r/{name}.json"), COUNTS, **{"run.model.source": "http://localhost/v1#model"})
+    assert gathered(as_pattern(["r/base.json", "r/sft.json"]))[0] == ["base", "sft", "cycle_1"]
