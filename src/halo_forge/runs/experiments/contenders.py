@@ -24,7 +24,7 @@ from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
-from halo_forge.runs.identity import problem_hashes, stored_hashes
+from halo_forge.runs.identity import FORMAT, problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
@@ -115,9 +115,11 @@ def earlier_runs(name: str, problems: ProblemSet) -> list[RunFiles]:
     for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
-            # Resuming checks the other settings, but only the prompts of the first look.
-            stored = stored_hashes(read_identity(run) or {})["prompts"]
-            if stored and run.samples.is_file() and all(stored[key] == prompts[key] for key in stored.keys() & prompts):
+            identity = read_identity(run) or {}
+            # Resuming checks everything else, but only the prompts of the first look. Older formats have other hashes.
+            stored = stored_hashes(identity)["prompts"] if identity.get("format") == FORMAT else {}
+            has_same_prompts = all(stored[key] == prompts[key] for key in stored.keys() & prompts)
+            if identity and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
