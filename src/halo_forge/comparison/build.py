@@ -85,7 +85,7 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
             continue
         a, b = results[pair.a], results[pair.b]
         gaps = _observations(a, b, ids, comparison.k)
-        samples = min(n for n, _ in _counts(a, ids) + _counts(b, ids))
+        samples = min(n for n, _ in sample_counts(a, ids) + sample_counts(b, ids))
         candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
@@ -108,10 +108,7 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
     candidate = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
-    observations_needed = margin.problems_to_settle(gaps, rule.is_settled, alpha)
-    if observations_needed is not None:
-        more_problems = _observations_to_problems(observations_needed - len(gaps), pair, gaps)
-        candidate = replace(candidate, more_problems=more_problems)
+    candidate = replace(candidate, more_problems=margin.more_problems(gaps, pair.problems or 0, rule.is_settled, alpha))
     if pair.rerun_se is None:
         return candidate
     return replace(
@@ -119,11 +116,6 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
         samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
         samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
     )
-
-
-def _observations_to_problems(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
-    """The number of problems that yield this many `observations`, at the average group size of `pair`."""
-    return math.ceil(observations * (pair.problems or 0) / len(gaps))
 
 
 def paired(a: Result, b: Result, k: int) -> Pair:
@@ -150,13 +142,13 @@ def _row(
             caveats=caveats,
         )
     problems = _problems(result, ids)
-    counts = _counts(result, ids)
+    counts, observed = sample_counts(result, ids), _observed_counts(result, ids)
     groups = result.groups_of(ids)
     return Row(
         result=result,
         total=len(problems),
-        solved=sum(problem.c > 0 for problem in problems),
-        samples=sum(problem.n for problem in problems),
+        solved=sum(passed > 0 for _, passed in observed),
+        samples=sum(judged for judged, _ in observed),
         pass_rate=_pass_rate(result) if len(problems) == result.total else Estimate(None, None, None, len(problems), 0),
         pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
         rerun_se={k: rerun_standard_error(counts, k) for k in ks},
@@ -196,13 +188,8 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     The added metric is the pass rate after `tries` tries. If that is the row's main score already, it is the pass rate
     of the first try.
     """
-    problems = first_try(row.result).problems or {}
-    if isinstance(row.result, AfterTries):
-        # The counts after tries include estimated passes for tries without a verdict, which solve nothing.
-        solved = sum(problems[name].is_solved_within(tries) for name in ids)
-        row = replace(row, samples=sum(problems[name].n for name in ids), solved=solved)
-        tries = 1
-    counts = counts_after(problems, tries)
+    tries = 1 if isinstance(row.result, AfterTries) else tries
+    counts = counts_after(first_try(row.result).problems or {}, tries)
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
     return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
 
@@ -248,9 +235,19 @@ def _problems(result: Result, ids: Sequence[str]) -> list[ProblemCount]:
     return [result.problems[name] for name in ids]
 
 
-def _counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
+def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """Each problem's ``(judged, passed)`` sample counts."""
     return [(problem.n, problem.c) for problem in _problems(result, ids)]
+
+
+def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
+    """`sample_counts` without the estimated passes of tries that have no verdict, because those solve nothing."""
+    later_tries = range(2, result.max_tries + 1) if isinstance(result, AfterTries) else ()
+    counts = []
+    for problem in _problems(first_try(result), ids):
+        later_passes = sum(count.c for number, count in problem.tries.items() if number in later_tries)
+        counts.append((problem.n, problem.c + later_passes))
+    return counts
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
@@ -260,7 +257,7 @@ def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
 
 
 def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
-    gaps = score_gaps(_counts(a, ids), _counts(b, ids), k)
+    gaps = score_gaps(sample_counts(a, ids), sample_counts(b, ids), k)
     return [fmean(members) for members in by_group(gaps, _groups(a, b, ids))]
 
 
@@ -281,7 +278,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
         low, high = widen_interval(low, high, gaps, holm_alpha if excludes_0 else alpha)
     detectable = power(gaps, holm_alpha, is_detected=distinguishable)
-    needed = detectable.problems_needed
+    needed = detectable.problems_needed  # observations, each of which has several problems if they form groups
     return replace(
         pair,
         low=low,
@@ -291,7 +288,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
         differing=differing(gaps),
         fewest_differing=fewest_differing(holm_alpha),
         smallest_gap=detectable.smallest_gap,
-        problems_needed=None if needed is None else _observations_to_problems(needed, pair, gaps),
+        problems_needed=None if needed is None else math.ceil(needed * (pair.problems or 0) / len(gaps)),
     )
 
 
@@ -302,18 +299,19 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
         return Pair(a.name, b.name, why_not=why_not)
     if not ids:
         return Pair(a.name, b.name, why_not="they have no problem in common")
-    counts_a, counts_b = _counts(a, ids), _counts(b, ids)
+    counts_a, counts_b = sample_counts(a, ids), sample_counts(b, ids)
     alpha_share = _interim_alpha_share(a, b)
     groups = _groups(a, b, ids)
     test = difference(counts_a, counts_b, k, ALPHA * alpha_share, groups)
     rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
+    observed = zip(ids, _observed_counts(a, ids), _observed_counts(b, ids), strict=True)
     changes = [
         Change(name, a_passed, a_samples, b_passed, b_samples)
-        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(ids, counts_a, counts_b, strict=True)
+        for name, (a_samples, a_passed), (b_samples, b_passed) in observed
     ]
     changes.sort(key=lambda change: -abs(change.a_passed / change.a_samples - change.b_passed / change.b_samples))
     # These have the sign of a's pass rate minus b's, without rounding errors.
-    leads = [change.a_passed * change.b_samples - change.b_passed * change.a_samples for change in changes]
+    leads = [a_c * b_n - b_c * a_n for (a_n, a_c), (b_n, b_c) in zip(counts_a, counts_b, strict=True)]
     return Pair(
         a=a.name,
         b=b.name,
@@ -356,6 +354,6 @@ def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[
     categories = []
     for category in sorted(members, key=natural_sort_key):
         member_ids = members[category]
-        scores = {r.name: mean_pass_at_k(_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
+        scores = {r.name: mean_pass_at_k(sample_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
         categories.append(Category(category, len(member_ids), scores))
     return tuple(categories)

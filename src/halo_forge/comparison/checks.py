@@ -14,7 +14,7 @@ from typing import Any
 from halo_forge._util.truncate import excerpt
 from halo_forge.errors import quote_path
 from halo_forge.results.caveats import VISIBLE_TESTS
-from halo_forge.results.revisions import describe_judges, prompt_revision_of, revisions_of
+from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
@@ -51,7 +51,7 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
     return [
-        *_test_visibility_difference(finished),
+        *_test_visibility_difference(_written_by_us(finished)),
         *_problem_differences(finished),
         *_differing_settings(results, settings),
         *_package_differences(results),
@@ -69,7 +69,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     return [
         *_unfinished_note(results),
         *_same_weights_notes(results),
-        *_protocol_warning(results),
+        *_protocol_warning(_written_by_us(results)),
         *_prompt_revision_warning(results),
         *_prompt_style_notes(results),
         *_stop_after_code_warning(results),
@@ -90,7 +90,7 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_problem_differences(results),
         *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
         *_package_differences(results),
-        *_judge_revision_differences(results),
+        *_if_different("verdicts", {result.path: describe_judges(result) for result in results}),
         *_prompt_revision_warning(results),
         *_prompt_style_notes(results),
         *_stop_after_code_warning(results),
@@ -99,6 +99,11 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
 
 def _quote_paths(results: Sequence[Result]) -> list[Result]:
     return [result.model_copy(update={"path": quote_path(result.path)}) for result in results]
+
+
+def _written_by_us(results: Sequence[Result]) -> list[Result]:
+    """The result files of halo-forge. Only in these does the absence of a setting or a caveat mean anything."""
+    return [result for result in results if "halo_forge" in result.run]
 
 
 def common_problems(results: Sequence[Result]) -> list[str]:
@@ -116,24 +121,22 @@ def _test_visibility_difference(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
-    problems_by_path = {result.path: result.problems for result in results if result.problems is not None}
-    all_ids = dict.fromkeys(name for problems in problems_by_path.values() for name in problems)
+    with_counts = [(result, result.problems) for result in results if result.problems is not None]
+    all_ids = dict.fromkeys(name for _, problems in with_counts for name in problems)
     common = common_problems(results)
     if len(common) < len(all_ids):
-        lacking = ((name, path) for name in all_ids for path, ids in problems_by_path.items() if name not in ids)
-        absent, path = next(lacking)
-        # An incomplete result may lack problems for that reason.
-        unjudged = next(result.missing + result.unscored for result in results if result.path == path)
+        absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
+        unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
         hint = f", where {unjudged} samples are missing or not judged; run its command again" if unjudged else ""
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
-            f"in {path}{hint})"
+            f"in {lacking.path}{hint})"
         )
-    hashes = {name: {problems[name].hash for problems in problems_by_path.values()} - {None} for name in common}
+    hashes = {name: {problems[name].hash for _, problems in with_counts} - {None} for name in common}
     if edited := [name for name in common if len(hashes[name]) > 1]:
         yield f"different problems under the same ids: {len(edited)} of {len(common)} ({_show(edited[0])[0]})"
     totals = {result.path: result.total for result in results if result.total is not None}
-    if len(problems_by_path) < len(results):  # some have only totals, so their ids could not be compared
+    if len(with_counts) < len(results):  # some have only totals, so their ids could not be compared
         yield from _if_different("number of problems", totals)
 
 
@@ -160,16 +163,11 @@ def _without_hash(value: Any) -> Any:
 
 def _package_differences(results: Sequence[Result]) -> Iterator[str]:
     """Yield an obstacle if the programs could import different Python packages, because a run used ``--python``."""
-    installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in results if "halo_forge" in r.run}
+    installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in _written_by_us(results)}
     if len(set(installed.values())) > 1:
         common = frozenset.intersection(*installed.values())
         own_packages = {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()}
         yield _values_by_file("packages that differ", own_packages)
-
-
-def _judge_revision_differences(results: Sequence[Result]) -> Iterator[str]:
-    if len(set(map(revisions_of, results))) > 1:
-        yield _values_by_file("verdicts", {result.path: describe_judges(result) for result in results})
 
 
 def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
@@ -188,7 +186,7 @@ def _same_weights_notes(results: Sequence[Result]) -> Iterator[str]:
 
 def _protocol_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if the protocols differ, because they use different prompts and code extraction."""
-    names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
+    names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results}
     yield from _if_different("WARNING: measured with different protocols (prompt, program, limits)", names)
 
 
@@ -248,12 +246,11 @@ def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
 def _energy_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if energy was measured on different devices, for example with and without the CPU."""
     names = {"gpu_energy_wh": "GPU", "cpu_energy_wh": "CPU"}
-    devices_by_path = {
-        result.path: " and ".join(name for key, name in names.items() if getattr(result.hardware, key) is not None)
-        for result in results
-        if result.energy_wh is not None
-    }
-    known = {path: devices for path, devices in devices_by_path.items() if devices}
+    known = {}
+    for result in results:
+        devices = [name for key, name in names.items() if getattr(result.hardware, key, None) is not None]
+        if devices and result.energy_wh is not None:
+            known[result.path] = " and ".join(devices)
     yield from _if_different("energy was measured on different devices", known)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from halo_forge.comparison.checks import obstacles
@@ -53,30 +53,36 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
     """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
+    # The results of `decide` repeat the runs of stages, or a part of them.
+    others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
     by_benchmark: dict[str, list[Result]] = {}
     for result in results:
         by_benchmark.setdefault(str(result.setting("problems", "name")), []).append(result)
     added: dict[str, Result] = {}
     for on_one_benchmark in by_benchmark.values():
-        added |= _comparable_stages(on_one_benchmark, files)
+        added |= _comparable_stages(on_one_benchmark, others)
     return added
 
 
-def _comparable_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
-    comparable = _comparable_with(results[0], files)
+def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> dict[str, Result]:
     # `benchmark full` keeps a greedy test of the same stages in a subfolder.
-    comparable = {file: other for file, other in comparable.items() if is_greedy(other) == is_greedy(results[0])}
-    numbers = stage_numbers([*results, *comparable.values()])
-    own_numbers, other_numbers = numbers[: len(results)], numbers[len(results) :]
-    if all(number is None for number in own_numbers):
+    alike = {file: other for file, other in others.items() if is_greedy(other) == is_greedy(results[0])}
+    comparable = {file: other for file, other in alike.items() if not obstacles([results[0], other])}
+    candidates = [*results, *comparable.values()]
+    numbers = stage_numbers(candidates)
+    if all(number is None for number in numbers[: len(results)]):
         return {}
-    return {file: comparable[file] for file, stage in zip(comparable, other_numbers, strict=True) if stage is not None}
+
+    # A copy has the same stage and the same model. A server may give all stages the same name.
+    keys = [(number, result.setting("model", "source")) for number, result in zip(numbers, candidates, strict=True)]
+    own_keys, key_by_file = keys[: len(results)], dict(zip(comparable, keys[len(results) :], strict=True))
+    return {file: comparable[file] for file, key in key_by_file.items() if key[0] is not None and key not in own_keys}
 
 
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:
     """The only result that was named, and the comparable ones in `subfolder_files`. Adds to `notes`."""
     path = quote_path(single_result.path)
-    added = _comparable_with(single_result, subfolder_files)
+    added = {file: other for file, other in _readable(subfolder_files).items() if not obstacles([single_result, other])}
     others = _show_files([file for file in subfolder_files if file not in added])
     if not added:
         note = f" (not comparable with it, in the folders below: {others})" if others else ""
@@ -89,15 +95,13 @@ def _with_comparable(single_result: Result, subfolder_files: Sequence[str], note
     return with_unique_names([single_result, *added.values()])
 
 
-def _comparable_with(result: Result, files: Sequence[str]) -> dict[str, Result]:
-    """The results in `files` that can be read and compared with `result`, by file."""
-    comparable = {}
+def _readable(files: Sequence[str]) -> dict[str, Result]:
+    """The results in those of `files` that can be read, by file."""
+    results = {}
     for file in files:
         with suppress(ResultFileError):
-            (other,) = load_results([file]).results
-            if not obstacles([result, other]):
-                comparable[file] = other
-    return comparable
+            (results[file],) = load_results([file]).results
+    return results
 
 
 def _show_files(files: Sequence[str]) -> str:

@@ -45,8 +45,6 @@ def with_sign(sign: float, low: float, high: float) -> tuple[float, float]:
 
 def grouped_interval(gaps: Sequence[float], groups: Sequence[str] | None, alpha: float = ALPHA) -> tuple[float, float]:
     """`margin_interval` where the problems of one group are one observation."""
-    if groups is None:
-        return margin_interval(gaps, alpha)
     low, high = margin_interval([fmean(members) for members in by_group(gaps, groups)], alpha)
     return min(low, fmean(gaps)), max(high, fmean(gaps))  # groups of different sizes have another mean
 
@@ -63,6 +61,12 @@ def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = A
         return _probably_settles(values, counts * total / len(gaps), settles, alpha)
 
     return smallest_sufficient(len(gaps) + 1, _MAX_PROBLEMS, is_enough)
+
+
+def more_problems(gaps: Sequence[float], problems: int, settles: Settles, alpha: float) -> int | None:
+    """`problems_to_settle` beyond the present `problems`, whose groups have the mean differences `gaps`."""
+    needed = problems_to_settle(gaps, settles, alpha)
+    return None if needed is None else math.ceil((needed - len(gaps)) * problems / len(gaps))
 
 
 def samples_to_settle(

@@ -5,6 +5,7 @@ Each leaves an ordinary result in the decision's folder. Files outside that fold
 
 from __future__ import annotations
 
+import glob
 import random
 import shutil
 import statistics
@@ -17,16 +18,20 @@ from typing import Any
 
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
+from halo_forge.runs.identity import FORMAT, problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
+from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import RunFiles, store_errors
+from halo_forge.store.identity import read_identity
 from halo_forge.types import Problem
-from halo_forge.types.events import Event, Finished, Listener, Note
+from halo_forge.types.events import Event, Finished, Listener, Note, Progress
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -38,41 +43,51 @@ class SampledModel:
 
     Attributes:
         spec: the model's run, whose ``output`` is in the decision's folder.
-        earlier: result files of runs that may have the same model and settings. The largest run's samples are reused.
+        earlier: runs that may have the same model and settings. The samples of the first that does are reused.
     """
 
     name: str
     spec: RunSpec
     listener: Listener
     cancel: threading.Event
-    earlier: Sequence[Path] = ()
-    _has_run: bool = field(default=False, init=False)
+    earlier: Sequence[RunFiles]
+    _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
+    _is_copy: bool = field(default=False, init=False)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""
         with id_file(ids) as only:
             settings = self.spec.given() | {"only": only, "samples": samples}
-            if self._has_run:
-                return self._execute(settings | _LATER_STAGE_OVERRIDES)
-            self._has_run = True
-            files = RunFiles.of(Path(str(self.spec.output)))
-            original = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
-            return self._execute(settings) if original is None else self._resume_copy(settings, files, original)
+            if self._has_started:
+                execute = self._resume_with_current_verdicts if self._is_copy else self._execute
+                return execute(settings | _LATER_STAGE_OVERRIDES)
+            return self._reuse_earlier_run(settings) or self._execute(settings)
 
-    def _resume_copy(self, settings: dict[str, Any], copy: RunFiles, original: Path) -> Result:
-        """Resume the `copy` of an earlier run. If that turns out to be a different run, start a new one instead."""
-        try:
-            result = self._resume_with_current_verdicts(settings)
-        except UserError as error:
-            for file in copy.all():
-                file.unlink(missing_ok=True)
-            shutil.rmtree(copy.tries, ignore_errors=True)
-            if not isinstance(error, StoreError):
-                raise
-            self.listener(Note(f"note: {quote_path(str(original))} has other weights or settings, and is not used"))
-            return self._execute(settings)
-        self.listener(Note(f"note: the samples of {quote_path(str(original))} are used"))
-        return result
+    def _reuse_earlier_run(self, settings: dict[str, Any]) -> Result | None:
+        """Resume a copy of the first earlier run that fits; ``None`` if none does, or the model has a run already."""
+        own = RunFiles.of(Path(str(self.spec.output)))
+        if self.spec.fresh or any(file.exists() for file in (*own.all(), own.tries)):
+            return None
+
+        for earlier in self.earlier:
+            original = quote_path(str(earlier.result))
+            _copy_run(earlier, own)
+            try:
+                result = self._resume_with_current_verdicts(settings)
+            except BaseException as error:
+                if self._has_started:  # the copy fits, and may have new samples
+                    raise
+                for file in own.all():  # a copy that does not fit would block the next attempt
+                    file.unlink(missing_ok=True)
+                shutil.rmtree(own.tries, ignore_errors=True)
+                if not isinstance(error, StoreError):
+                    raise
+                self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
+            else:
+                self._is_copy = True
+                self.listener(Note(f"note: the samples of {original} are used"))
+                return result
+        return None
 
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
         """Resume the run. Judge its answers again if their verdicts came from other settings or judge revisions."""
@@ -86,28 +101,37 @@ class SampledModel:
         return execute_in_child(RunSpec(**settings), self._forward_event, self.cancel)
 
     def _forward_event(self, event: Event) -> None:
+        self._has_started |= isinstance(event, Progress)
         is_partial_run_note = isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE)
         if not isinstance(event, Finished) and not is_partial_run_note:  # both are only about one stage
             self.listener(event)
 
 
-def _copy_earlier_run(earlier: Sequence[Path], own: RunFiles) -> Path | None:
-    """Reuse samples by copying the largest of the `earlier` runs to the files `own`, unless any of those exists.
+def earlier_runs(name: str, problems: ProblemSet) -> list[RunFiles]:
+    """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
+    others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
+    prompts = problem_hashes(problems)["prompts"]
+    runs = []
+    for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
+        with suppress(StoreError, OSError):
+            run = RunFiles.of(path)
+            identity = read_identity(run) or {}
+            # Resuming checks everything else, but only the prompts of the first look. Older formats have other hashes.
+            stored = stored_hashes(identity)["prompts"] if identity.get("format") == FORMAT else {}
+            has_same_prompts = all(stored[key] == prompts[key] for key in stored.keys() & prompts)
+            if identity and run.samples.is_file() and has_same_prompts:
+                runs.append(run)
+    return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
-    Returns the result path of the copied run, or ``None``. Its settings are checked later, when it is resumed.
-    """
-    runs = [files for files in map(RunFiles.of, earlier) if files.run.is_file() and files.samples.is_file()]
-    if not runs or any(file.exists() for file in (*own.all(), own.tries)):
-        return None
-    reused = max(runs, key=lambda files: files.samples.stat().st_size)
-    with store_errors(own.result):
-        own.result.parent.mkdir(parents=True, exist_ok=True)
-        for source, target in ((reused.samples, own.samples), (reused.generated, own.generated), (reused.run, own.run)):
+
+def _copy_run(run: RunFiles, copy: RunFiles) -> None:
+    with store_errors(copy.result):
+        copy.result.parent.mkdir(parents=True, exist_ok=True)
+        for source, target in ((run.samples, copy.samples), (run.generated, copy.generated), (run.run, copy.run)):
             if source.is_file():
                 shutil.copyfile(source, target)
-        if reused.tries.is_dir():
-            shutil.copytree(reused.tries, own.tries, copy_function=shutil.copyfile)
-    return reused.result
+        if run.tries.is_dir():
+            shutil.copytree(run.tries, copy.tries, copy_function=shutil.copyfile)
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +173,7 @@ class StoredResult:
         problems = {name: self._drawn_counts(name, samples) for name in ids}
         counts = [(count.n, count.c) for count in problems.values()]
         groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, ids)))
+        run = {key: value for key, value in self.whole.run.items() if key not in ("tries", "feedback")}  # not drawn
         return Result(
             total=len(counts),
             solved=sum(passed > 0 for _, passed in counts),
@@ -159,7 +184,7 @@ class StoredResult:
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
-            run=self.whole.run | {"samples": samples, "part_of": self.whole.path},
+            run=run | {"samples": samples, "part_of": self.whole.path},
             path=str(self.output),
             name=self.name,
         )

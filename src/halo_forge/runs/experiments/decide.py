@@ -8,9 +8,7 @@ Only these two runs are needed to resume: the analyses are repeated on their sto
 
 from __future__ import annotations
 
-import glob
 import hashlib
-import math
 import os
 import threading
 from collections.abc import Mapping, Sequence
@@ -20,13 +18,15 @@ from statistics import fmean
 from typing import Any
 
 from halo_forge.comparison import margin, side_by_side
+from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
-from halo_forge.comparison.statistics import by_group
+from halo_forge.comparison.statistics import by_group, score_gaps
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
+from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
 from halo_forge.report.numbers import format_points
 from halo_forge.results import load_results
@@ -35,9 +35,10 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.dry_run import plan_without_engines
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
-from halo_forge.runs.experiments.contenders import SampledModel, StoredResult
+from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
+from halo_forge.runs.identity import as_object
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
@@ -96,7 +97,8 @@ def decide(
             results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result, look)
         problem_ids = _comparable_problems(results)
-        baseline, candidate = (_counts(result, problem_ids, settings.max_tries) for result in results)
+        scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
+        baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
         groups = [design.groups[name] for name in problem_ids]
         evidence.append(examine(baseline, candidate, look, planned[-1], question, groups))
         if question.is_over(evidence[-1]):
@@ -104,10 +106,8 @@ def decide(
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
     more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
-        gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
-        deltas = [fmean(members) for members in by_group(gaps, groups)]
-        needed = margin.problems_to_settle(deltas, question.is_settled, planned[-1].alpha)
-        more_problems = None if needed is None else math.ceil((needed - len(deltas)) * len(problem_ids) / len(deltas))
+        gaps = [fmean(members) for members in by_group(score_gaps(candidate, baseline, 1), groups)]
+        more_problems = margin.more_problems(gaps, len(problem_ids), question.is_settled, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     if settings.fresh:
@@ -173,6 +173,9 @@ def _prepare(
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
+            if settings.model_name:
+                model = {**as_object(entry.setting("model")), "name": name}
+                entry = entry.model_copy(update={"run": entry.run | {"model": model}})
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
@@ -183,7 +186,7 @@ def _prepare(
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
                 changes["max_tokens"] = entry.for_problems(problem_set.problems).sampling_settings().max_tokens
             run = RunSpec(**entry.given() | changes)
-            earlier = _earlier_runs(name, problem_set.name)
+            earlier = earlier_runs(name, problem_set)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
@@ -280,17 +283,11 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     return folder
 
 
-def _earlier_runs(name: str, problems: str) -> list[Path]:
-    """Where ``benchmark run`` and other decisions put their results of this model by default."""
-    others = Path("results").glob(f"decide-*-{safe_name(problems)}/{glob.escape(name)}.json")
-    return [Path("results", f"{safe_name(name, problems)}.json"), *sorted(others)]
-
-
 def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
-    if "sampling" in result.run and other.is_agent != (result.agent is not None):
+    if "sampling" in result.run and other.is_agent != is_agent(result):
         way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")
         raise UserError(f"{path} was measured with {way}; give {advice}")
     tokens = result.setting("sampling", "max_tokens")
@@ -362,9 +359,3 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
     if reasons := obstacles(shared):
         raise UserError(f"not comparable: {'; '.join(reasons)}; give the options of the result that exists")
     return names
-
-
-def _counts(result: Result, names: Sequence[str], tries: int) -> list[tuple[int, int]]:
-    """For each problem, the number of samples (n) and of those that passed (c) within `tries` tries."""
-    problems = (result if tries == 1 else AfterTries.of(result, tries)).problems or {}
-    return [(problems[name].n, problems[name].c) for name in names]

@@ -25,7 +25,7 @@ from halo_forge.solvers.program.definition import shipped_programs
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
 _PATH_KEYS = (
-    "model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program",
+    "model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program", "cluster",
     "data", "train_prompts", "train_only", "teacher", "also_test", "llama_cpp",
 )  # fmt: skip
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
@@ -61,9 +61,8 @@ class Suite:
 
     def with_outputs(self, output: str | os.PathLike[str] | None, html: str | os.PathLike[str] | None) -> Suite:
         """A copy of the suite with another output folder and HTML report; ``None`` keeps the current one."""
-        given = {
-            name: expand_user_path(path) for name, path in (("output", output), ("html", html)) if path is not None
-        }
+        paths = {"output": output, "html": html}
+        given = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
         return replace(self, shared=self.shared | given)
 
     def cell(self, model: str, benchmark: str) -> dict[str, Any]:
@@ -184,9 +183,8 @@ def _parse_table(
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
-        settings[name] = _path_in_folder(expand_user_path(value), folder) if name in _PATH_KEYS else value
-        if name in _SUITE_KEYS:
-            settings[name] = expand_user_path(value)
+        expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
+        settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
     return settings
 
 
@@ -198,7 +196,7 @@ def _path_in_folder(value: object, folder: str) -> object:
         return value
     if value in (*MODELS, *BENCHMARKS, *problem_set_names(), *shipped_programs()):
         return value
-    prefix = SCRIPTED if value.startswith(SCRIPTED) else ""
+    prefix = next(prefix for prefix in (SCRIPTED, "@", "") if value.startswith(prefix))
     path = os.path.join(folder, value.removeprefix(prefix))
     return prefix + path if os.path.exists(path) else value
 
