@@ -414,3 +414,7 @@ class OutputOptions(Options):
     retry_refused: Annotated[
         bool, Option("--retry-refused", help="Resume the episodes and retry the answers that the server refused.")
     ] = False
+
+
+class AllGroups(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
+    """The options of a command that samples a model and judges its answers."""

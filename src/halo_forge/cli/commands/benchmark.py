@@ -9,14 +9,7 @@ from typing import Annotated, ClassVar
 import typer
 
 from halo_forge.cli import options
-from halo_forge.cli.options import (
-    AgentOptions,
-    JudgingOptions,
-    ModelOptions,
-    OutputOptions,
-    ProblemOptions,
-    SamplingOptions,
-)
+from halo_forge.cli.options import AllGroups, JudgingOptions, OutputOptions, ProblemOptions
 from halo_forge.cli.typer_adapter import Options
 
 # The suggested first command. It shows results within a minute on two CPUs.
@@ -53,7 +46,7 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 """
 
 
-class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
+class RunOptions(AllGroups):
     """The options of ``benchmark run``."""
 
     COMMON = (
@@ -122,7 +115,7 @@ are those of benchmark suite.
 """
 
 
-class CheckpointsOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
+class CheckpointsOptions(AllGroups):
     """The options of ``benchmark checkpoints``."""
 
     COMMON = ("prompts", "base", "samples", "greedy", "limit", "max_tokens", "output", "html", "dry_run")

@@ -8,14 +8,7 @@ from typing import Annotated, ClassVar
 import typer
 
 from halo_forge.cli import options
-from halo_forge.cli.options import (
-    AgentOptions,
-    JudgingOptions,
-    ModelOptions,
-    OutputOptions,
-    ProblemOptions,
-    SamplingOptions,
-)
+from halo_forge.cli.options import AllGroups
 
 DECIDE_HELP = """\
 Sample two models only until their difference is settled.
@@ -36,7 +29,7 @@ command or its files, 3 samples are missing, 130 stopped.
 """
 
 
-class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
+class DecideOptions(AllGroups):
     """The options of ``benchmark decide``. They apply to both models."""
 
     COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html", "dry_run")

@@ -7,14 +7,7 @@ from typing import Annotated, ClassVar, Literal
 from typer import Context, Option
 
 from halo_forge.cli import completion, options
-from halo_forge.cli.options import (
-    AgentOptions,
-    JudgingOptions,
-    ModelOptions,
-    OutputOptions,
-    ProblemOptions,
-    SamplingOptions,
-)
+from halo_forge.cli.options import AllGroups
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
 
@@ -131,16 +124,7 @@ class CycleOptions(Options):
     allow_in_process: options.AllowInProcess = False
 
 
-class RaftOptions(
-    CycleOptions,
-    TrainingOptions,
-    ProblemOptions,
-    ModelOptions,
-    SamplingOptions,
-    AgentOptions,
-    JudgingOptions,
-    OutputOptions,
-):
+class RaftOptions(CycleOptions, TrainingOptions, AllGroups):
     """The options of ``raft train``."""
 
     COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "teacher", "max_tokens", "output", "export")
