@@ -9,8 +9,7 @@ from dataclasses import fields
 from functools import partial
 from typing import Annotated, Any, Literal
 
-import typer
-from typer import Option
+from typer import Argument, Option
 
 from halo_forge.cli import completion
 from halo_forge.cli.typer_adapter import Options
@@ -30,22 +29,15 @@ def _set_verbose(is_wanted: bool) -> None:
         os.environ["HALO_FORGE_VERBOSE"] = "1"  # see `halo_forge._util.verbose`
 
 
+path_argument = partial(Argument, parser=expand_home)
 path_option = partial(Option, parser=expand_home)
+set_option = partial(path_option, metavar="SET", autocompletion=completion.problem_sets)
+model_option = partial(path_option, metavar="MODEL", autocompletion=completion.models)
 
 
 def output_option(metavar: str, help_text: str, default: str | None = None) -> Any:
     """``--output``, which each command describes in its own way. `default` is only shown in the help."""
     return path_option("--output", "-o", metavar=metavar, help=help_text, show_default=default or False)
-
-
-def set_option(*names: str, **settings: Any) -> Any:
-    """An option whose value is a problem set."""
-    return path_option(*names, metavar="SET", autocompletion=completion.problem_sets, **settings)
-
-
-def model_option(*names: str, **settings: Any) -> Any:
-    """An option whose value is a model."""
-    return path_option(*names, metavar="MODEL", autocompletion=completion.models, **settings)
 
 
 # Options that a command may use without inheriting their group, or with a different default.
@@ -71,9 +63,7 @@ Config = Annotated[
 AsJson = Annotated[bool, Option("--json", help="Print the result as JSON, and all else to standard error.")]
 Html = Annotated[str | None, path_option(metavar="FILE", help="Also write a report as one HTML file.")]
 Figures = Annotated[str | None, path_option(metavar="DIR", help="Also draw charts for papers, as SVG and PNG.")]
-Results = Annotated[
-    list[str], typer.Argument(metavar="RESULT", parser=expand_home, help="Result files, or folders of them.")
-]
+Results = Annotated[list[str], path_argument(metavar="RESULT", help="Result files, or folders of them.")]
 Baseline = Annotated[
     str | None, path_option(metavar="RESULT", help="The result to compare the others with.", show_default="the first")
 ]

@@ -91,7 +91,7 @@ Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3
 class SuiteOptions(Options):
     """The options of ``benchmark suite``."""
 
-    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.expand_home, help="The suite, in TOML.")]
+    file: Annotated[str, options.path_argument(metavar="FILE", help="The suite, in TOML.")]
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
     as_json: options.AsJson = False
     html: options.Html = None
@@ -124,7 +124,7 @@ class CheckpointsOptions(AllGroups):
         **dict.fromkeys(("concurrency", "request_field"), "no server is asked"),
     }
 
-    folder: Annotated[str, typer.Argument(metavar="FOLDER", parser=options.expand_home, help="The trainer's output.")]
+    folder: Annotated[str, options.path_argument(metavar="FOLDER", help="The trainer's output.")]
     prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     base: Annotated[str | None, options.model_option(help="The untrained model.", show_default="as recorded")] = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
@@ -160,9 +160,7 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
         "retry_refused": "no server is asked",
     }
 
-    samples_file: Annotated[
-        str, typer.Argument(metavar="SAMPLES", parser=options.expand_home, help="A .jsonl or .json file, or a folder.")
-    ]
+    samples_file: Annotated[str, options.path_argument(metavar="SAMPLES", help="A .jsonl or .json file, or a folder.")]
     prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     protocol: options.Protocol = None
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing.")] = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, ClassVar, Literal
 
-from typer import Argument, Option
+from typer import Option
 
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
@@ -40,8 +40,7 @@ class DataExportOptions(ProblemOptions):
     LEFT_OUT: ClassVar = {"shard": "trainers divide a file among their processes themselves"}
 
     sources: Annotated[
-        list[str],
-        Argument(metavar="SOURCE", parser=options.expand_home, help="Results or folders of them, or one problem set."),
+        list[str], options.path_argument(metavar="SOURCE", help="Results or folders of them, or one problem set.")
     ]
     output: Annotated[str, options.output_option("FILE", "A .jsonl or .parquet file.")]
     format: Annotated[Literal["sft", "pairs", "kto", "grpo", "verl"], Option(help="The kind of rows.")] = "sft"
@@ -102,9 +101,7 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
         "protocol": "the check is about the prompts that the file gets by default",
     }
 
-    model: Annotated[
-        str, Argument(metavar="MODEL", parser=options.expand_home, help="A model's directory, an adapter, or a hub id.")
-    ]
+    model: Annotated[str, options.path_argument(metavar="MODEL", help="A model's directory, an adapter, or a hub id.")]
     quantization: Annotated[
         str | None,
         Option("--quantization", "-q", metavar="TYPE", help="A type from llama-quantize.", show_default="Q4_K_M"),

@@ -45,10 +45,7 @@ class FromRepoOptions(JudgingOptions):
         "cluster": "the repository and its environment are on this machine",
     }
 
-    repository: Annotated[
-        str,
-        typer.Argument(metavar="PATH", parser=options.expand_home, help="The directory in which you run the tests."),
-    ]
+    repository: Annotated[str, options.path_argument(metavar="PATH", help="The directory in which you run the tests.")]
     python: Annotated[
         str | None,
         options.path_option(

@@ -12,9 +12,8 @@ from halo_forge.cli.typer_adapter import Options
 
 SetArgument = Annotated[
     str,
-    typer.Argument(
+    options.path_argument(
         metavar="SET",
-        parser=options.expand_home,
         help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or a directory.",
         autocompletion=completion.problem_sets,
     ),
