@@ -6,6 +6,8 @@ The logic of runs and training belongs in `halo_forge.runs` and `halo_forge.trai
 Every function here may raise a `HaloForgeError`, and `halo_forge.cli.app.run` prints it as one line.
 """
 
+import os
+
 STOPPED = 130
 """Exit status after Ctrl-C. It is defined here because Ctrl-C has to work before any other module is imported."""
 
@@ -15,3 +17,8 @@ NOT_DONE = 3
 """Exit status if something could not be generated, judged or trained."""
 UNDECIDED = 4
 """Exit status if the data cannot settle a comparison."""
+
+
+def discard_output() -> None:
+    """Redirect standard output to /dev/null after a failed write, so that flushing it at exit does not fail again."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)

@@ -13,9 +13,8 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS
+from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS, discard_output
 from halo_forge.cli.commands.benchmark import FIRST_RUN
-from halo_forge.cli.terminal import discard_output, err
 from halo_forge.cli.typer_adapter import Command, LazyCommands
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.version import __version__
@@ -184,10 +183,11 @@ def run() -> int:
 
 def _fail(text: str, status: int) -> int:
     """Print an error as one line and return `status`, even if standard error cannot be written either."""
-    from halo_forge.report.console import wrapped
+    from halo_forge.report.console import TextConsole, wrapped  # --help does not need rich
 
     with contextlib.suppress(OSError):
-        label, _, message = wrapped(" ".join(["error:", *text.split()]), err()).partition(":")
-        err().print(f"{label}:", end="", style="bold red")
-        err().print(message, soft_wrap=True)
+        console = TextConsole(stderr=True)
+        label, _, message = wrapped(" ".join(["error:", *text.split()]), console).partition(":")
+        console.print(f"{label}:", end="", style="bold red")
+        console.print(message, soft_wrap=True)
     return status

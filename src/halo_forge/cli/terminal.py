@@ -14,57 +14,47 @@ import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from types import FrameType
-from typing import TYPE_CHECKING
+
+from rich.console import Console
 
 from halo_forge.cli import STOPPED
+from halo_forge.report.console import TextConsole, next_step, wrapped
+from halo_forge.store.lines import encode_document
+from halo_forge.types import JSONObject
 
-if TYPE_CHECKING:
-    from rich.console import Console
+_STDERR = 2
 
-    from halo_forge.types import JSONObject
 
-_STDOUT, _STDERR = 1, 2
+class _ResultConsole(TextConsole):
+    def on_broken_pipe(self) -> None:
+        """Raise the error, because `halo_forge.cli.app.run` handles it and exits with status 0."""
+        raise BrokenPipeError
 
 
 @functools.cache
 def out() -> Console:
     """The console for results, on standard output."""
-    from halo_forge.report.console import TextConsole
-
-    class Out(TextConsole):
-        def on_broken_pipe(self) -> None:
-            """Raise the error, because `halo_forge.cli.app.run` handles it and exits with status 0."""
-            raise BrokenPipeError
-
-    return Out()
+    return _ResultConsole()
 
 
 @functools.cache
 def err() -> Console:
     """The console for progress, notes and errors, on standard error."""
-    from halo_forge.report.console import TextConsole
-
     return TextConsole(stderr=True)
 
 
 def note(text: str) -> None:
     """Print a message to standard error."""
-    from halo_forge.report.console import wrapped
-
     err().print(wrapped(text, err()), soft_wrap=True)
 
 
 def suggest(console: Console, description: str, command: str) -> None:
     """Print a next step: what it does, and its command."""
-    from halo_forge.report.console import next_step
-
     console.print(next_step(description, command, console), soft_wrap=True)
 
 
 def print_json(document: JSONObject) -> Console:
     """Print a document for ``--json``. Returns the console for the rest of the output, which is standard error."""
-    from halo_forge.store.lines import encode_document
-
     print_document(encode_document(document).decode())
     return err()
 
@@ -78,11 +68,6 @@ def print_document(text: str) -> None:
     else:
         file.write(text)
     file.flush()
-
-
-def discard_output() -> None:
-    """Redirect standard output to /dev/null after a failed write, so that flushing it at exit does not fail again."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
 
 
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from halo_forge.cli import discard_output
 from halo_forge.cli.commands.benchmark import CompareOptions
 from halo_forge.cli.handlers.report import files_of, render_reports, write_reports
 from halo_forge.cli.printing import as_text, note_baseline, note_sampled_gain, print_comparison
-from halo_forge.cli.terminal import discard_output, note
+from halo_forge.cli.terminal import note
 from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError
 from halo_forge.results.result_file import is_comparison
