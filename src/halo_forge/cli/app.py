@@ -159,7 +159,7 @@ def run() -> int:
         return _fail(str(error), UNDECIDED)
     except UserError as error:
         return _fail(str(error), USER_ERROR_STATUS)
-    except Cancelled:
+    except (Cancelled, typer.Abort, KeyboardInterrupt):
         return STOPPED
     except HaloForgeError as error:
         return _fail(str(error), NOT_DONE)
@@ -169,8 +169,6 @@ def run() -> int:
             typer.echo(message, err=True)
             return USER_ERROR_STATUS
         return _fail(f"{message} (see --help)", USER_ERROR_STATUS)
-    except (typer.Abort, KeyboardInterrupt):
-        return STOPPED
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
         discard_output()
         return 0
