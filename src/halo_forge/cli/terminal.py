@@ -11,18 +11,23 @@ import shutil
 import signal
 import sys
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from types import FrameType
+from typing import TypeVar, TypeVarTuple
 
 from rich.console import Console
 
 from halo_forge.cli import STOPPED
 from halo_forge.report.console import TextConsole, next_step, wrapped
+from halo_forge.report.progress import Display
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener
 
 _STDERR = 2
+_Arguments = TypeVarTuple("_Arguments")
+_Value = TypeVar("_Value")
 
 
 class _ResultConsole(TextConsole):
@@ -129,3 +134,9 @@ def stoppable() -> Iterator[threading.Event]:
     finally:
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
+
+
+def with_progress(work: Callable[[*_Arguments, Listener, threading.Event], _Value], *arguments: *_Arguments) -> _Value:
+    """Call ``work(*arguments, listener, cancel)``, show its events, and let Ctrl-C stop it."""
+    with stoppable() as cancel, Display(err()) as display:
+        return work(*arguments, display, cancel)

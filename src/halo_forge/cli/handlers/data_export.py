@@ -5,10 +5,9 @@ from __future__ import annotations
 from dataclasses import asdict
 
 from halo_forge.cli.commands.export import DataExportOptions
-from halo_forge.cli.terminal import err, out, print_json, stoppable
+from halo_forge.cli.terminal import out, print_json, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import pluralise
-from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
@@ -16,8 +15,7 @@ from halo_forge.training.exporting.spec import ExportSpec
 
 def run_export(options: DataExportOptions) -> int:
     spec = ExportSpec(**given_options(options, ExportSpec.model_fields))
-    with stoppable() as cancel, Display(err()) as display:
-        export = export_data(spec, display, cancel)
+    export = with_progress(export_data, spec)
     console = print_json(asdict(export) | {"path": export.path and str(export.path)}) if options.as_json else out()
     table = plain_table("", "problems" if spec.is_of_a_set else "samples", "")
     table.columns[1].justify = "right"

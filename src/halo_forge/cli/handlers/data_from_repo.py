@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 
 from halo_forge.cli.commands.from_repo import FromRepoOptions
-from halo_forge.cli.terminal import err, out, program, stoppable
+from halo_forge.cli.terminal import out, program, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.from_repo.build import make_set
 from halo_forge.data.from_repo.folder import LEFT_OUT_FILE
@@ -13,15 +13,13 @@ from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.errors import pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
-from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
 from halo_forge.runs.planning import estimated_tokens, suitable_max_tokens
 
 
 def from_repo(options: FromRepoOptions) -> int:
     spec = FromRepoSpec(**given_options(options, FromRepoSpec.model_fields))
-    with stoppable() as cancel, Display(err()) as display:
-        new_set = make_set(spec, display, cancel)
+    new_set = with_progress(make_set, spec)
     unit = "commit" if new_set.from_commits else "function"
     _show_left_out(new_set, unit)
     if new_set.untried:

@@ -8,10 +8,9 @@ from pathlib import Path
 
 from halo_forge.cli.commands.decide import DecideOptions
 from halo_forge.cli.handlers.dry_run import print_plan
-from halo_forge.cli.terminal import err, out, print_json, program, stoppable, suggest
+from halo_forge.cli.terminal import out, print_json, program, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.decision_text import render, to_json
-from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.decide import DECISION_FILE, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 
@@ -20,8 +19,7 @@ def decide_between(options: DecideOptions) -> int:
     settings = DecideSettings(**given_options(options, DecideSettings.model_fields))
     if options.dry_run:
         return print_plan(partial(plan_decision, options.model, options.prompts, settings), as_json=options.as_json)
-    with stoppable() as cancel, Display(err()) as display:
-        decision = decide(options.model, options.prompts, settings, display, cancel)
+    decision = with_progress(decide, options.model, options.prompts, settings)
     console = print_json(to_json(decision)) if options.as_json else out()
     paths = [decision.baseline.path, decision.candidate.path]
     console.print()

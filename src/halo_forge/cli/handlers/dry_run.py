@@ -7,10 +7,9 @@ from collections.abc import Callable
 
 from rich.text import Text
 
-from halo_forge.cli.terminal import err, out, print_json, stoppable
+from halo_forge.cli.terminal import out, print_json, with_progress
 from halo_forge.report.console import wrapped
 from halo_forge.report.plan_text import full_text, to_json
-from halo_forge.report.progress import Display
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import DryRun
 
@@ -20,8 +19,7 @@ _INDENT = " " * 14  # of the texts beside the plan's labels
 
 def print_plan(make_plan: Callable[[Listener, threading.Event], DryRun], *, as_json: bool) -> int:
     """Print the plan that `make_plan` returns, and return the exit status."""
-    with stoppable() as cancel, Display(err()) as display:
-        plan = make_plan(display, cancel)
+    plan = with_progress(make_plan)
     console = print_json(to_json(plan)) if as_json else out()
     text = Text(wrapped(f"\n{full_text(plan)}\n\n{_LAST_LINE}", console, _INDENT))
     text.highlight_regex(r"(?m)^  WARNING", "bold red")

@@ -5,13 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 from halo_forge.cli.commands.tools import PullOptions
-from halo_forge.cli.terminal import err, out, stoppable
+from halo_forge.cli.terminal import out, with_progress
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.errors import UserError
 from halo_forge.models import hub
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import find_model
-from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
 
 
@@ -45,6 +44,5 @@ def pull(options: PullOptions) -> None:
         source = replace(source, name=name, built_in=MODELS[name])  # the exact model, not a cached fallback
     elif source.hub_gguf is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
-    with stoppable() as cancel, Display(err()) as display:
-        path = download_model(source, display, cancel).path
+    path = with_progress(download_model, source).path
     out().print(str(path), soft_wrap=True)

@@ -7,14 +7,13 @@ from dataclasses import fields
 from pathlib import Path
 
 from halo_forge.cli.commands.export import ModelExportOptions
-from halo_forge.cli.terminal import err, out, print_json, stoppable
+from halo_forge.cli.terminal import out, print_json, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.errors import UserError, option_of
 from halo_forge.models.gguf import file_size
 from halo_forge.report.caveat_text import CaveatLine, Severity
 from halo_forge.report.decision_text import render, to_json
-from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.decide import DECISION_FILE
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
@@ -25,8 +24,7 @@ from halo_forge.types import JSONObject
 def run_export(options: ModelExportOptions) -> int:
     spec = ModelExportSpec(**given_options(options, ModelExportSpec.model_fields))
     check = _requested_check(options)
-    with stoppable() as cancel, Display(err()) as display:
-        export = export_model(spec, check, display, cancel)
+    export = with_progress(export_model, spec, check)
     console = print_json(_as_json(export)) if options.as_json else out()
     console.print()
     if export.modelfile is None:  # it is only written if the file matches the model

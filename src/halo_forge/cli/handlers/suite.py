@@ -9,7 +9,7 @@ from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
 from halo_forge.cli.handlers.dry_run import print_plan
 from halo_forge.cli.printing import note_sampled_gain, print_comparison
-from halo_forge.cli.terminal import err, out, stoppable
+from halo_forge.cli.terminal import err, out, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve
@@ -23,8 +23,7 @@ def measure_suite(options: SuiteOptions) -> int:
     if options.dry_run:
         make_plan = partial(plan_suite, suite, fresh=options.fresh, rejudge=options.rejudge)
         return print_plan(make_plan, as_json=options.as_json)
-    with stoppable() as cancel, Display(err()) as display:
-        suite_result = run_suite(suite, display, cancel, fresh=options.fresh, rejudge=options.rejudge)
+    suite_result = with_progress(partial(run_suite, fresh=options.fresh, rejudge=options.rejudge), suite)
     print_comparison(suite_result.table, "json" if options.as_json else "table")
     console = err() if options.as_json else out()
     console.print(f"results  {suite.folder}", soft_wrap=True)
@@ -32,16 +31,15 @@ def measure_suite(options: SuiteOptions) -> int:
 
 
 def measure_folder(options: CheckpointsOptions) -> int:
-    redo = {"fresh": options.fresh, "rejudge": options.rejudge}
-    settings = given_options(options, RunSpec.model_fields.keys() - {"html", *redo})
+    settings = given_options(options, RunSpec.model_fields.keys() - {"html", "fresh", "rejudge"})
     with Display(err()) as display:
         suite = as_suite(Path(options.folder), options.base, settings, display)
     if options.dry_run:
         make_plan = partial(plan_suite, suite, fresh=options.fresh, rejudge=options.rejudge)
         return print_plan(make_plan, as_json=options.as_json)
 
-    with stoppable() as cancel, Display(err()) as display:
-        curve, failures = measure_curve(suite, options.html, display, cancel, **redo)
+    measure = partial(measure_curve, fresh=options.fresh, rejudge=options.rejudge)
+    curve, failures = with_progress(measure, suite, options.html)
     print_comparison(curve, "json" if options.as_json else "table")
     note_sampled_gain(curve)
     (err() if options.as_json else out()).print(f"results  {suite.folder}", soft_wrap=True)

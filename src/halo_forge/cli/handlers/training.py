@@ -9,9 +9,8 @@ from typing import Any
 
 from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
 from halo_forge.cli.handlers.dry_run import print_plan
-from halo_forge.cli.terminal import err, out, print_json, program, stoppable
+from halo_forge.cli.terminal import out, print_json, program, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
-from halo_forge.report.progress import Display
 from halo_forge.report.raft_text import render
 from halo_forge.runs.experiments.suite_file import read_settings
 from halo_forge.training import sft
@@ -33,8 +32,7 @@ def run_raft(options: RaftOptions) -> None:
     if isinstance(options, FullOptions) and options.dry_run:
         print_plan(partial(dry_run, spec), as_json=options.as_json)
         return
-    with stoppable() as cancel, Display(err()) as display:
-        result = execute(spec, display, cancel)
+    result = with_progress(execute, spec)
     console = print_json(result.summary) if options.as_json else out()
     console.print()
     console.print(render(result.summary, console))
@@ -50,7 +48,6 @@ def run_raft(options: RaftOptions) -> None:
 
 def run_sft(options: SftOptions) -> None:
     spec = SftSpec(**_settings(options, SftSpec.model_fields))
-    with stoppable() as cancel, Display(err()) as display:
-        result = sft.execute(spec, display, cancel)
+    result = with_progress(sft.execute, spec)
     console = print_json(result.summary) if options.as_json else out()
     console.print(f"model    {result.model}", markup=False, soft_wrap=True)
