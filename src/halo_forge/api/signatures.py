@@ -11,7 +11,7 @@ import inspect
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, get_args, overload
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args, overload
 
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
 from halo_forge.models.function import ModelFunction
@@ -31,6 +31,8 @@ Prompts = PathLike | Iterable[Mapping[str, Any]]
 Contender = PathLike | ModelFunction | Result  # one of the two models that `decide` compares
 Exported = PathLike | Result  # a source for `export`
 _Keywords = ParamSpec("_Keywords")
+_Function = TypeVar("_Function")
+_Decorator = Callable[[Callable[..., Any]], _Function]
 
 
 class _RunFunction(Protocol[_Keywords]):
@@ -99,43 +101,35 @@ class _ExportFunction(Protocol[_Keywords]):
     ) -> DataExport: ...
 
 
-def like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _RunFunction[_Keywords]]:
+def like_run(settings: Callable[_Keywords, object]) -> _Decorator[_RunFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def like_score(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _ScoreFunction[_Keywords]]:
+def like_score(settings: Callable[_Keywords, object]) -> _Decorator[_ScoreFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def like_decide(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _DecideFunction[_Keywords]]:
+def like_decide(settings: Callable[_Keywords, object]) -> _Decorator[_DecideFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_DECIDE)
 
 
-def like_full(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _FullFunction[_Keywords]]:
+def like_full(settings: Callable[_Keywords, object]) -> _Decorator[_FullFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 
 
-def like_raft(
-    settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., TrainingResult]], _RaftFunction[_Keywords]]:
+def like_raft(settings: Callable[_Keywords, object]) -> _Decorator[_RaftFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 
 
-def like_sft(
-    settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., TrainingResult]], _SftFunction[_Keywords]]:
+def like_sft(settings: Callable[_Keywords, object]) -> _Decorator[_SftFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def like_from_repo(
-    settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., RepositorySet]], _FromRepoFunction[_Keywords]]:
+def like_from_repo(settings: Callable[_Keywords, object]) -> _Decorator[_FromRepoFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_FROM_REPO)
 
 
-def like_export(
-    settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., DataExport]], _ExportFunction[_Keywords]]:
+def like_export(settings: Callable[_Keywords, object]) -> _Decorator[_ExportFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
