@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from halo_forge.cli.commands.benchmark import ReportOptions
 from halo_forge.cli.handlers.report import find_summary, report_raft
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.report.html import raft_to_html
@@ -160,16 +161,16 @@ def test_a_summary_is_found_by_its_file_and_by_its_folder(tmp_path: Path) -> Non
     assert find_summary(str(tmp_path / "nothing")) is None
 
 
-@pytest.mark.parametrize("option", ["--figures", "--k", "--baseline", "--force"])
-def test_options_of_results_are_refused(tmp_path: Path, option: str) -> None:
-    with pytest.raises(UserError, match=rf"^{option}: not for a run of RAFT"):
-        report_raft((tmp_path / "summary.json", summary()), "x.html", {option: "1"})
+@pytest.mark.parametrize("name", ["figures", "k", "baseline", "force", "format_"])
+def test_options_of_results_are_refused(tmp_path: Path, name: str) -> None:
+    with pytest.raises(UserError, match=rf"^--{name.rstrip('_')}: not for a run of RAFT"):
+        report_raft(tmp_path / "summary.json", summary(), ReportOptions(results=[], html="x.html", **{name: "1"}))
 
 
 @pytest.mark.parametrize("name", ["summary.json", "plan.json", "final.json", "baseline.samples.jsonl", "test.ids"])
 def test_the_page_takes_no_place_of_the_run(tmp_path: Path, name: str) -> None:
     with pytest.raises(UserError, match="which is an input"):
-        report_raft((tmp_path / "summary.json", summary()), str(tmp_path / name), {})
+        report_raft(tmp_path / "summary.json", summary(), ReportOptions(results=[], html=str(tmp_path / name)))
 
 
 @pytest.mark.parametrize("key", ["cycles", "test", "plan", "problems", "sham"])
@@ -178,7 +179,7 @@ def test_a_damaged_summary_is_one_line(tmp_path: Path, key: str) -> None:
         with pytest.raises(ResultFileError, match="a damaged summary of RAFT"):
             write_raft_page(tmp_path / "x.html", damaged, tmp_path / "summary.json")
         with pytest.raises(ResultFileError, match="a damaged summary of RAFT"):
-            report_raft((tmp_path / "summary.json", damaged), None, {})
+            report_raft(tmp_path / "summary.json", damaged, ReportOptions(results=[]))
 
 
 @pytest.mark.slow

@@ -44,7 +44,7 @@ _MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # a larger file is a result, because a su
 def report_results(options: ReportOptions) -> None:
     """Report on results, or on a RAFT run if the only path is its summary or its directory."""
     if len(options.results) == 1 and (summary := find_summary(options.results[0])) is not None:
-        report_raft(summary, options.html, _result_only_options(options))
+        report_raft(*summary, options)
         return
     _check_options(options)
     output_format = _output_format(options)
@@ -72,12 +72,6 @@ def report_results(options: ReportOptions) -> None:
     if options.atif is not None:
         _write_trajectories(results, Path(options.atif), trajectories)
     write_reports(reports)
-
-
-def _result_only_options(options: ReportOptions) -> dict[str, object]:
-    """The values of the options that apply to results, but not to a RAFT run."""
-    names = ("figures", "k", "baseline", "force", "atif", "show", "full")
-    return {option_of(name): getattr(options, name) for name in names} | {"--format": options.format_}
 
 
 def _output_format(options: ReportOptions) -> OutputFormat | None:
@@ -199,14 +193,13 @@ def find_summary(path: str) -> tuple[Path, JSONObject] | None:
     return (file, data) if is_summary(data) else None
 
 
-def report_raft(summary_file: tuple[Path, JSONObject], html: str | None, refused: dict[str, object]) -> None:
-    """Print a RAFT run's summary, or write its page to `html`. It is an error if an option in `refused` is set."""
-    file, summary = summary_file
-    for option, value in refused.items():
-        if value:
-            results = quote_path(str(file.parent / "baseline.json"))
+def report_raft(file: Path, summary: JSONObject, options: ReportOptions) -> None:
+    """Print a RAFT run's summary, or write its page to ``--html``."""
+    for name in ("figures", "k", "baseline", "force", "atif", "show", "full", "format_"):
+        if getattr(options, name):
+            option, results = option_of(name.rstrip("_")), quote_path(str(file.parent / "baseline.json"))
             raise UserError(f"{option}: not for a run of RAFT; leave it out, or name the run's results, {results} …")
-    if (page := page_output(html)) is None:
+    if (page := page_output(options.html)) is None:
         from halo_forge.report import raft_text
 
         console = out()
