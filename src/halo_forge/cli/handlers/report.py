@@ -37,7 +37,6 @@ from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import JSONObject
 
 _MAX_ID_CHARS = 60  # keeps file names below the limit of 255 bytes
-_SUMMARY_KEY = b'"chosen_cycle"'  # marks a RAFT summary; searching for it is quicker than parsing every result
 _MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # a larger file is a result, because a summary has only a few numbers per step
 
 
@@ -184,10 +183,7 @@ def find_summary(path: str) -> tuple[Path, JSONObject] | None:
     try:
         if not file.is_file() or file.stat().st_size > _MAX_SUMMARY_BYTES:
             return None
-        content = file.read_bytes()
-        if _SUMMARY_KEY not in content:
-            return None
-        data = json.loads(content)
+        data = json.loads(file.read_bytes())
     except (OSError, ValueError, RecursionError):
         return None
     return (file, data) if is_summary(data) else None
