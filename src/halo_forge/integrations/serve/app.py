@@ -16,7 +16,7 @@ import json
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from functools import partial
 from http import HTTPStatus
 from typing import Any
@@ -86,33 +86,26 @@ class ToolsRequest(BaseModel):
     languages: frozenset[Language] = frozenset()
 
 
+@dataclass(eq=False, repr=False)  # no repr, which would show the token
 class JudgeServer:
-    """Answers HTTP requests, using a `Judge` and a `ProgramRunner`. The caller closes both."""
+    """Answers HTTP requests, using a `Judge` and a `ProgramRunner`. The caller closes both.
 
-    def __init__(
-        self,
-        judge: Judge,
-        programs: ProgramRunner,
-        *,
-        workers: int,
-        queue: int,
-        token: str | None = None,
-        sessions: Sessions | None = None,
-    ) -> None:
-        """Create the server.
+    Attributes:
+        workers: how many answers the judge judges at the same time.
+        queue: how many further requests may wait.
+        token: if given, every request except ``/health`` has to include it.
+        sessions: agent episodes, which are served through NeMo Gym's routes.
+    """
 
-        Args:
-            workers: how many answers the judge judges at the same time.
-            queue: how many further requests may wait.
-            token: if given, every request except ``/health`` has to include it.
-            sessions: agent episodes, which are served through NeMo Gym's routes.
-        """
-        self._judge = judge
-        self._programs = programs
-        self._workers = workers
-        self._max_requests = workers + queue
-        self._token = token
-        self._sessions = sessions
+    judge: Judge
+    programs: ProgramRunner
+    workers: int
+    queue: int
+    token: str | None = None
+    sessions: Sessions | None = None
+
+    def __post_init__(self) -> None:
+        self._max_requests = self.workers + self.queue
         self._open_requests = 0
         self._open_bytes = 0
         self._registry = registry = CollectorRegistry()
@@ -131,7 +124,7 @@ class JudgeServer:
         )
         open_requests = Gauge("halo_forge_open_requests", "Requests that wait or are worked on.", registry=registry)
         open_requests.set_function(lambda: self._open_requests)
-        if sessions is not None:
+        if (sessions := self.sessions) is not None:
             Gauge("halo_forge_open_sessions", "Episodes of agents.", registry=registry).set_function(sessions.__len__)
 
     def app(self) -> Starlette:
@@ -146,7 +139,7 @@ class JudgeServer:
                 self._route("/get_reward", self._get_reward),
                 Route("/health", self._health),
                 Route("/metrics", self._metrics),
-                *(() if self._sessions is None else self._session_routes(self._sessions)),
+                *(() if self.sessions is None else self._session_routes(self.sessions)),
             ],
             lifespan=self._expiring_sessions,
             max_body_size=MAX_BODY_BYTES,
@@ -229,7 +222,7 @@ class JudgeServer:
 
     @asynccontextmanager
     async def _expiring_sessions(self, _: Starlette) -> AsyncIterator[None]:
-        expiry_task = None if self._sessions is None else asyncio.ensure_future(self._sessions.expire())
+        expiry_task = None if self.sessions is None else asyncio.ensure_future(self.sessions.expire())
         yield
         if expiry_task is not None:
             expiry_task.cancel()
@@ -273,7 +266,7 @@ class JudgeServer:
             if not fits:
                 raise Refused(when_full, memory_full_message)
             body = received.getvalue()
-            is_rollout = self._sessions is not None and request.url.path == "/verify"
+            is_rollout = self.sessions is not None and request.url.path == "/verify"
             value_count = count_values(bodies.without_token_ids(body) if is_rollout else body, MAX_VALUES)
             if value_count > MAX_VALUES:
                 raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
@@ -289,7 +282,7 @@ class JudgeServer:
 
         Trainers' HTTP clients cannot send custom headers, but accept a URL with a password.
         """
-        if self._token is None:
+        if self.token is None:
             return True
         scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
         if scheme.lower() == "basic":
@@ -297,12 +290,12 @@ class JudgeServer:
                 credentials = base64.b64decode(credentials).decode().partition(":")[2]
             except ValueError:
                 return False
-        return hmac.compare_digest(credentials.encode(), self._token.encode())
+        return hmac.compare_digest(credentials.encode(), self.token.encode())
 
     async def _run_code(self, body: bytes) -> JSONObject:
         request = run_code.RunCodeRequest.model_validate_json(body)
         async with asyncio.timeout(request.compile_timeout + request.run_timeout + _RUN_CODE_MARGIN_S):
-            response = await run_code.run_code(self._programs, request)
+            response = await run_code.run_code(self.programs, request)
         self._result_counter.labels("/run_code", response.status).inc()
         return response.model_dump()
 
@@ -317,7 +310,7 @@ class JudgeServer:
             (verdict,) = await self._judge_batch("/judge", [answer], [request])
         else:
             async with asyncio.timeout(_JUDGE_DEADLINE_S):
-                verdict, message = await self._judge.afeedback(answer, **{**request, "kind": feedback_kind})
+                verdict, message = await self.judge.afeedback(answer, **{**request, "kind": feedback_kind})
             feedback_field = {"feedback": message}
             self._result_counter.labels("/judge", verdict.outcome).inc()
         public_fields = {name: value for name, value in asdict(verdict).items() if name not in _INTERNAL_FIELDS}
@@ -334,7 +327,7 @@ class JudgeServer:
         request = VerdictsRequest.model_validate(_parse_json_object(body))
         problem = request.whole_problem()
         samples = [Sample(problem.id, index, answer.text, answer.form) for index, answer in enumerate(request.answers)]
-        futures = [self._judge.submit_sample(problem, sample) for sample in samples]
+        futures = [self.judge.submit_sample(problem, sample) for sample in samples]
         try:
             verdicts = await asyncio.gather(*map(asyncio.wrap_future, futures))
         finally:
@@ -346,14 +339,14 @@ class JudgeServer:
         """Handle ``/tools``: this machine's versions, sandbox and workers, for a run on another machine."""
         languages = ToolsRequest.model_validate(_parse_json_object(body)).languages
         # Report only the dependencies that are already installed. A request must never trigger an installation.
-        tools = await self._programs.tools(languages) | installed()
-        installation = Installation(installed_version(), tools, self._programs.packages)
+        tools = await self.programs.tools(languages) | installed()
+        installation = Installation(installed_version(), tools, self.programs.packages)
         return {
-            "workers": self._workers,
+            "workers": self.workers,
             "installation": asdict(installation),
-            "sandbox": self._programs.tier,
-            "compile_flags": self._programs.config.compile_flags,
-            "settings": self._programs.config.changed(),
+            "sandbox": self.programs.tier,
+            "compile_flags": self.programs.config.compile_flags,
+            "settings": self.programs.config.changed(),
         }
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:
@@ -382,7 +375,7 @@ class JudgeServer:
     ) -> list[Verdict]:
         """Judge the answers as one batch, so that no program keeps running after its request has failed."""
         async with asyncio.timeout(_JUDGE_DEADLINE_S):
-            verdicts = await self._judge.abatch(answers, problems)
+            verdicts = await self.judge.abatch(answers, problems)
         for verdict in verdicts:
             self._result_counter.labels(path, verdict.outcome).inc()
         return verdicts
