@@ -87,6 +87,7 @@ class ProgramRunner:
         self._python = self._context.interpreter
         self.tier, self.notice = self._judge.sandbox.tier, self._judge.sandbox.notice
         self.config = config
+        self.packages = self._judge.packages
         self._threads = ThreadPoolExecutor(workers, "halo-forge-programs")
         self._builds: OrderedDict[ProgramToRun, BuildResult] = OrderedDict()
         # One lock per program that is being built; it is dropped when nobody uses it.
@@ -100,11 +101,6 @@ class ProgramRunner:
     async def tools(self, languages: frozenset[Language]) -> dict[str, str]:
         """Test the toolchains of `languages` and return their versions. Raises `ToolchainError` if one is broken."""
         return dict(await self._in_thread(lambda: self._verifier.prepare(languages)))
-
-    @property
-    def packages(self) -> dict[str, str]:
-        """The versions of the packages that Python programs may use."""
-        return dict(self._python.packages or {})
 
     async def build(self, program: ProgramToRun) -> BuildResult:
         """Compile a program once. Raises `UserError` if the compiler is missing, and `JudgeError` if it can't run."""
