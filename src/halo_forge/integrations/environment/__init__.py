@@ -184,12 +184,12 @@ class Environment:
 
     def for_trl(self) -> object:
         """TRL's ``environment_factory``, for a data set of `rows`."""
-        from halo_forge.integrations.environment.trl import TrlRollouts
+        from halo_forge.integrations.environment.trl import Agent, TrlRollouts
 
         if not self.tools:
             raise UserError("TRL's environments work with tool calls, and this one has the format text; use tools")
         self._rollouts = self._rollouts or TrlRollouts()
-        return self._rollouts.add(self)
+        return Agent(self, self._rollouts)
 
     def close(self) -> None:
         """Remove all workspaces, and end the environment's processes. May be called twice."""

@@ -32,11 +32,6 @@ class TrlRollouts:
         self.judge_together = True
         self.members: WeakSet[Agent] = WeakSet()
 
-    def add(self, environment: Environment) -> Agent:
-        """Create and register the object that TRL uses for one rollout."""
-        self.members.add(agent := Agent(environment, self))
-        return agent
-
 
 class Agent:
     """Runs one rollout at a time. TRL logs the reward under the name of this class."""
@@ -46,6 +41,7 @@ class Agent:
         self._rollouts = rollouts
         self._episode: OpenEpisode | None = None
         self._reward: asyncio.Future[float | str] | None = None  # a string is the reason why there is no reward
+        rollouts.members.add(self)
 
     def reset(self, problem_id: str | None = None, **_: object) -> None:
         """Start an episode for a row of `Environment.rows`, without waiting for its workspace to open."""
