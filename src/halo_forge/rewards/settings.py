@@ -15,6 +15,7 @@ from halo_forge.types import JSONObject, Problem, Verdict
 from halo_forge.verifiers.python.processes import runs_in_process
 
 _log = logging.getLogger(__name__)
+_warn_once = cache(_log.warning)
 
 _PROBLEM_KEYS = JUDGING_KEYS - set(TEST_KEYS)  # such as language; as keywords, they are defaults for all rows
 _ALIASES = {**FORMAT.other_names, "timeout": "time_limit", "lang": "language", "continuous": "partial_credit"}
@@ -62,7 +63,11 @@ class RewardSettings:
             if self.allow_in_process:
                 problem = replace(problem, in_process=True)
             else:
-                _warn_of_two_passes()
+                _warn_once(
+                    "a problem's tests may need the answer's own process, where a pass can be forged; so an answer "
+                    "earns a reward only if it passes them all in two processes as well, unless you pass "
+                    "allow_in_process=True"
+                )
 
         stops = problem.stop_at_first_failure or not self.partial_credit
         return replace(problem, stop_at_first_failure=stops, for_training=True)
@@ -83,23 +88,10 @@ def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
             "leave such problems out, or pass allow_in_process=True"
         )
     if problem.shares_process and not allow_in_process:  # only projects get here
-        _warn_of_projects()
-
-
-@cache  # so that it warns once
-def _warn_of_projects() -> None:
-    _log.warning(
-        "a project's tests run in the answer's own process, where training can learn to forge a pass; "
-        "read some rewarded answers, and pass allow_in_process=True (or --allow-in-process) to hide this warning"
-    )
-
-
-@cache  # so that it warns once
-def _warn_of_two_passes() -> None:
-    _log.warning(
-        "a problem's tests may need the answer's own process, where a pass can be forged; so an answer earns a reward "
-        "only if it passes them all in two processes as well, unless you pass allow_in_process=True"
-    )
+        _warn_once(
+            "a project's tests run in the answer's own process, where training can learn to forge a pass; "
+            "read some rewarded answers, and pass allow_in_process=True (or --allow-in-process) to hide this warning"
+        )
 
 
 @cache  # so that it warns once

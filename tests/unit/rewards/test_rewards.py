@@ -23,7 +23,7 @@ from halo_forge.errors import JudgeError, UserError
 from halo_forge.judge.client import default_workers
 from halo_forge.problems import load_problems
 from halo_forge.rewards import async_code_reward, code_reward, compute_score, custom_rm, reward_func
-from halo_forge.rewards.settings import _warn_of_projects
+from halo_forge.rewards.settings import _warn_once
 from halo_forge.training.split import split
 from halo_forge.types import Outcome, Verdict
 
@@ -359,7 +359,7 @@ def test_thinking_that_the_trainer_has_parsed_is_not_opened_again() -> None:
 
 
 def test_projects_are_rewarded_with_one_warning_unless_they_are_allowed(caplog: pytest.LogCaptureFixture) -> None:
-    _warn_of_projects.cache_clear()
+    _warn_once.cache_clear()
     project = {"editable": "a.sh", "test": 'echo "ok - works" >"$REPORT"', "expected_tests": "works"}
     reward = partial(code_reward, ["?"] * 2, ["a.sh\n```\n:\n```"] * 2, project=[project] * 2)
     assert (reward(allow_in_process=True), caplog.messages) == ([1.0, 1.0], [])
