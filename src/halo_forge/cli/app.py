@@ -13,9 +13,8 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS
+from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS, discard_output
 from halo_forge.cli.commands.benchmark import FIRST_RUN
-from halo_forge.cli.terminal import discard_output, err
 from halo_forge.cli.typer_adapter import Command, LazyCommands
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.version import __version__
@@ -160,7 +159,7 @@ def run() -> int:
         return _fail(str(error), UNDECIDED)
     except UserError as error:
         return _fail(str(error), USER_ERROR_STATUS)
-    except Cancelled:
+    except (Cancelled, typer.Abort, KeyboardInterrupt):
         return STOPPED
     except HaloForgeError as error:
         return _fail(str(error), NOT_DONE)
@@ -170,8 +169,6 @@ def run() -> int:
             typer.echo(message, err=True)
             return USER_ERROR_STATUS
         return _fail(f"{message} (see --help)", USER_ERROR_STATUS)
-    except (typer.Abort, KeyboardInterrupt):
-        return STOPPED
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
         discard_output()
         return 0
@@ -184,10 +181,11 @@ def run() -> int:
 
 def _fail(text: str, status: int) -> int:
     """Print an error as one line and return `status`, even if standard error cannot be written either."""
-    from halo_forge.report.console import wrapped
+    from halo_forge.report.console import TextConsole, wrapped  # --help does not need rich
 
     with contextlib.suppress(OSError):
-        label, _, message = wrapped(" ".join(["error:", *text.split()]), err()).partition(":")
-        err().print(f"{label}:", end="", style="bold red")
-        err().print(message, soft_wrap=True)
+        console = TextConsole(stderr=True)
+        label, _, message = wrapped(" ".join(["error:", *text.split()]), console).partition(":")
+        console.print(f"{label}:", end="", style="bold red")
+        console.print(message, soft_wrap=True)
     return status

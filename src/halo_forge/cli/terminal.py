@@ -11,60 +11,55 @@ import shutil
 import signal
 import sys
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import TypeVar, TypeVarTuple
+
+from rich.console import Console
 
 from halo_forge.cli import STOPPED
+from halo_forge.report.console import TextConsole, next_step, wrapped
+from halo_forge.report.progress import Display
+from halo_forge.store.lines import encode_document
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener
 
-if TYPE_CHECKING:
-    from rich.console import Console
+_STDERR = 2
+_Arguments = TypeVarTuple("_Arguments")
+_Value = TypeVar("_Value")
 
-    from halo_forge.types import JSONObject
 
-_STDOUT, _STDERR = 1, 2
+class _ResultConsole(TextConsole):
+    def on_broken_pipe(self) -> None:
+        """Raise the error, because `halo_forge.cli.app.run` handles it and exits with status 0."""
+        raise BrokenPipeError
 
 
 @functools.cache
 def out() -> Console:
     """The console for results, on standard output."""
-    from halo_forge.report.console import TextConsole
-
-    class Out(TextConsole):
-        def on_broken_pipe(self) -> None:
-            """Raise the error, because `halo_forge.cli.app.run` handles it and exits with status 0."""
-            raise BrokenPipeError
-
-    return Out()
+    return _ResultConsole()
 
 
 @functools.cache
 def err() -> Console:
     """The console for progress, notes and errors, on standard error."""
-    from halo_forge.report.console import TextConsole
-
     return TextConsole(stderr=True)
 
 
 def note(text: str) -> None:
     """Print a message to standard error."""
-    from halo_forge.report.console import wrapped
-
     err().print(wrapped(text, err()), soft_wrap=True)
 
 
 def suggest(console: Console, description: str, command: str) -> None:
     """Print a next step: what it does, and its command."""
-    from halo_forge.report.console import next_step
-
     console.print(next_step(description, command, console), soft_wrap=True)
 
 
 def print_json(document: JSONObject) -> Console:
     """Print a document for ``--json``. Returns the console for the rest of the output, which is standard error."""
-    from halo_forge.store.lines import encode_document
-
     print_document(encode_document(document).decode())
     return err()
 
@@ -78,11 +73,6 @@ def print_document(text: str) -> None:
     else:
         file.write(text)
     file.flush()
-
-
-def discard_output() -> None:
-    """Redirect standard output to /dev/null after a failed write, so that flushing it at exit does not fail again."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
 
 
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}
@@ -144,3 +134,9 @@ def stoppable() -> Iterator[threading.Event]:
     finally:
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
+
+
+def with_progress(work: Callable[[*_Arguments, Listener, threading.Event], _Value], *arguments: *_Arguments) -> _Value:
+    """Call ``work(*arguments, listener, cancel)``, show its events, and let Ctrl-C stop it."""
+    with stoppable() as cancel, Display(err()) as display:
+        return work(*arguments, display, cancel)
