@@ -90,7 +90,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
             names = ", ".join(changed)
             listener(Note(f"warning: the new value of {names} also holds for this repository's other sets"))
         if candidates.test_files and old_manifest is None:
-            note(candidates.time_note(first_runner.head_run.cpu_s, spec.limit))
+            note(candidates.time_note(first_runner.cpu_s, spec.limit))
 
         last_check = None if old_manifest is None else folder.last_check()
         stack.enter_context(folder.opened(Manifest(inputs=inputs), tree=None, is_new=old_manifest is None))

@@ -32,8 +32,8 @@ _IDLE_AFTER_S, _IDLE_CPU_SHARE = 40, 0.25  # tests below this CPU share for this
 
 
 @dataclass(frozen=True, slots=True)
-class HeadTestRun:
-    """What the tests of the newest commit showed.
+class WorkingRunner:
+    """A runner that works in the sandbox, and what its tests showed at HEAD.
 
     Attributes:
         commands: the commands with which the most tests passed.
@@ -41,13 +41,14 @@ class HeadTestRun:
         cpu_s: the CPU time of building and running them.
     """
 
+    factory: ProjectFactory
     commands: CommandSet
     passing: frozenset[str]
     failing: frozenset[str]
     cpu_s: float
 
 
-def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> HeadTestRun:
+def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> WorkingRunner:
     """Compile the dependencies, and run the tests of the largest suite that works.
 
     Raises `UserError` if no test passes, because older commits are then unlikely to work either.
@@ -81,7 +82,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
     result = replace(result, cpu_s=result.cpu_s + factory.reused_build_s)
     for line in _notes(factory, files, commands, result, log):
         listener(Note(f"note: {line}"))
-    return HeadTestRun(commands, passing, result.names(Status.FAILED), result.cpu_s)
+    return WorkingRunner(factory, commands, passing, result.names(Status.FAILED), result.cpu_s)
 
 
 @contextmanager

@@ -15,12 +15,13 @@ from halo_forge.data.from_repo.commits import messages
 from halo_forge.data.from_repo.commits.change import Change, Edit, is_documentation, language_of, text_of
 from halo_forge.data.from_repo.commits.describing import Describer, can_be_described
 from halo_forge.data.from_repo.commits.disclosure import disclosure_for, with_visible_tests
+from halo_forge.data.from_repo.commits.head_run import WorkingRunner
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.missing_requirements import lacks_a_package
 from halo_forge.data.from_repo.commits.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.roles import roles_of
-from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser, WorkingRunner
+from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
 from halo_forge.data.from_repo.commits.screening import CommitScreening, TaskTests
 from halo_forge.data.from_repo.commits.suites import CommandSet
 from halo_forge.data.from_repo.commits.trees import CommitFiles, TreeReader
@@ -242,15 +243,14 @@ def _reliable_tests(
     draft: Draft, options: Sequence[tuple[CommandSet, Problem]]
 ) -> tuple[CommitScreening, TaskTests | LeftOut]:
     """Screen a commit. If that is faster, first try running only its changed test files."""
-    factory, head_run = draft.runner
     commands, _ = options[0]
     if len(options) == 1 and commands.changed_tests is not None and not commands.is_slow_to_start:
-        screening = CommitScreening(factory, draft.change, options, head_run, changed_files_only=True)
+        screening = CommitScreening(draft.runner, draft.change, options, changed_files_only=True)
         tests = screening.reliable_tests()
         # If helpers or data changed, the test that the commit fixes may be in an unchanged file, so run all tests.
         if not isinstance(tests, LeftOut) or draft.change.changes_only_test_files:
             return screening, tests
-    screening = CommitScreening(factory, draft.change, options, head_run)
+    screening = CommitScreening(draft.runner, draft.change, options)
     return screening, screening.reliable_tests()
 
 

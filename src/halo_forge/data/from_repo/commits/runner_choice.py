@@ -8,10 +8,9 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from halo_forge.data.from_repo.commits.change import Change, language_of
-from halo_forge.data.from_repo.commits.head_run import HeadTestRun, run_head_tests
+from halo_forge.data.from_repo.commits.head_run import WorkingRunner, run_head_tests
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.recognition import not_run_note
 from halo_forge.data.from_repo.commits.runners import Runner
@@ -22,13 +21,6 @@ from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
 
 _TESTED_AS = {Language.TYPESCRIPT: Language.JAVASCRIPT, Language.C: Language.CPP}  # languages that share a runner
-
-
-class WorkingRunner(NamedTuple):
-    """A runner that works in the sandbox: the factory of its projects, and the result of its tests at HEAD."""
-
-    factory: ProjectFactory
-    head_run: HeadTestRun
 
 
 class RunnerChooser:
@@ -96,7 +88,7 @@ class RunnerChooser:
         name = factory.suites.runner.name
         if name not in self._head_results:
             try:
-                self._head_results[name] = WorkingRunner(factory, run_head_tests(factory, self._head, self._listener))
+                self._head_results[name] = run_head_tests(factory, self._head, self._listener)
             except UserError as error:
                 self._head_results[name] = error
         return self._head_results[name]

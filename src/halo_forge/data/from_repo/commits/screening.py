@@ -15,8 +15,7 @@ from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import Change, is_source, language_of
 from halo_forge.data.from_repo.commits.disclosure import Disclosure
-from halo_forge.data.from_repo.commits.head_run import HeadTestRun
-from halo_forge.data.from_repo.commits.projects import ProjectFactory
+from halo_forge.data.from_repo.commits.head_run import WorkingRunner
 from halo_forge.data.from_repo.commits.roles import is_build_file
 from halo_forge.data.from_repo.commits.runners import changed_tests
 from halo_forge.data.from_repo.commits.suites import CommandSet
@@ -74,18 +73,17 @@ class CommitScreening:
 
     def __init__(
         self,
-        factory: ProjectFactory,
+        runner: WorkingRunner,
         change: Change,
         options: Sequence[tuple[CommandSet, Problem]],
-        head_run: HeadTestRun,
         *,
         changed_files_only: bool = False,
     ) -> None:
         """Run the tests after the change. With `changed_files_only`, the others wait until `with_all_tests`."""
-        self._factory, self._change, self._head_run = factory, change, head_run
-        self._verifier = factory.quick_verifier
+        self._runner, self._change = runner, change
+        self._verifier = runner.factory.quick_verifier
         # Try first the commands that build, or do not build, like the ones that worked at HEAD.
-        ordered = sorted(options, key=lambda option: (option[0].build is None) != (head_run.commands.build is None))
+        ordered = sorted(options, key=lambda option: (option[0].build is None) != (runner.commands.build is None))
         first_commands, first_problem = ordered[0]
         self._repeat_command = first_commands.changed_tests
         self._whole_suite = first_problem if changed_files_only else None
@@ -93,7 +91,7 @@ class CommitScreening:
         test_command = self._repeat_command if changed_files_only else None
         problems = [(_with_test_command(problem, test_command), self._repeat_command) for _, problem in ordered]
         repeats = _REPEATS_AFTER if self._repeats_in_one_sandbox else 0
-        best, results = best_run(self._verifier.run_reference, problems, repeats, head_run.failing)
+        best, results = best_run(self._verifier.run_reference, problems, repeats, runner.failing)
         self.commands = ordered[best][0]
         self._failed_before = frozenset[str]()
         self._set_baseline(problems[best][0], results[best])
@@ -102,7 +100,7 @@ class CommitScreening:
         self._after = after  # the run after the change; `_passing` has the tests that pass in it
         self._expected = _usable_tests(project_of(problem), after.first)
         self._passing = frozenset[str]() if after.is_truncated else self._names_with_status(Status.PASSED, after.first)
-        steps = max(1, math.ceil(_TIME_FACTOR * (after.cpu_s + self._factory.reused_build_s) / _TIME_STEP_S))
+        steps = max(1, math.ceil(_TIME_FACTOR * (after.cpu_s + self._runner.factory.reused_build_s) / _TIME_STEP_S))
         self._limit_s = float(min(_MAX_TIME_S, _TIME_STEP_S * steps))
         self.problem = replace(problem, limits=LimitOverrides(self._limit_s))
 
@@ -119,7 +117,7 @@ class CommitScreening:
         tests = TaskTests(self._passing - to_keep, to_keep, frozenset(), frozenset(), self._limit_s)
         if not self._repeats_in_one_sandbox:
             before = self._with_repeats(before, tests)
-        tests = tests.without_flaky(self._find_flaky(before, tests) | (self._head_run.failing & tests.to_keep))
+        tests = tests.without_flaky(self._find_flaky(before, tests) | (self._runner.failing & tests.to_keep))
         if not tests.to_fix:
             return LeftOut(id=self.problem.id, reason=Reason.FLAKY_TESTS, flaky_tests=sorted(tests.flaky))
         return self._check_for_tested_copy(tests.to_fix) or tests
@@ -163,7 +161,7 @@ class CommitScreening:
         new_passing = self._passing - known_passing - tests.to_fix - tests.flaky - tests.unfair
         to_fix, to_keep = tests.to_fix & self._passing, (tests.to_keep & self._passing) | new_passing
         all_tests = replace(tests, to_fix=to_fix, to_keep=to_keep, limit_s=self._limit_s)
-        return all_tests.without_flaky(self._head_run.failing & new_passing)
+        return all_tests.without_flaky(self._runner.failing & new_passing)
 
     def fair_tests(self, tests: TaskTests, disclosure: Disclosure) -> TaskTests | LeftOut:
         """Drop the tests that fail on `Disclosure.variant`, as they need names or texts that the agent cannot know."""
@@ -190,7 +188,7 @@ class CommitScreening:
             flaky |= self._names_with_status(Status.FAILED, run) | self._names_with_status(Status.SKIPPED, run)
         for run in before.repeats:
             flaky |= (tests.to_fix & self._passed(run)) | (tests.to_keep & self._names_with_status(Status.FAILED, run))
-        if not (tests.to_fix - self._head_run.passing) <= self._reported_by_all(self._after.repeats):
+        if not (tests.to_fix - self._runner.passing) <= self._reported_by_all(self._after.repeats):
             for _ in range(_REPEATS_AFTER):
                 flaky |= self._passing - self._passed(self._verifier.run_reference(self.problem))
         if not (tests.to_fix & self._failed_before) <= self._reported_by_all(before.repeats):
@@ -207,7 +205,7 @@ class CommitScreening:
         changed = [edit.path for edit in self._change.source]
         if self._passed(self._run_without(self.problem, deleted=changed)) == self._passing:
             return self._left_out(Reason.CODE_NOT_TESTED, f"the same tests pass without {quote(changed[0])}")
-        if failing := self._after.names(Status.FAILED) - self._head_run.failing:
+        if failing := self._after.names(Status.FAILED) - self._runner.failing:
             return self._left_out(Reason.NO_TEST_FAILS, f"{quote(min(failing))} fails after it")
         return self._left_out(Reason.NO_TEST_FAILS)
 
@@ -242,7 +240,7 @@ class CommitScreening:
         deleted_paths = frozenset(deleted)
         files = dict.fromkeys((*deleted_paths, *emptied), "")
         # Use the non-incremental verifier, because leftovers of an earlier build could make the tests pass.
-        return self._factory.verifier.run_tests(problem, files, Patched(files, deleted_paths))
+        return self._runner.factory.verifier.run_tests(problem, files, Patched(files, deleted_paths))
 
     def _reported_by_all(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The passing tests that every one of `runs` reports; empty if there is no run, or if one was killed."""
