@@ -66,7 +66,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
         listener(Waiting(f"running the tests with {suites.runner.name}"))
         run = partial(factory.quick_verifier.run_tests, changed={})
         with _warning_if_idle(listener):
-            _, results = best_run(run, [(problem, None) for problem in problems], repeats=0, may_fail=set())
+            _, results = best_run(run, problems, rerun=None, repeats=0, may_fail=set())
         attempts += zip(command_sets, results, strict=False)
         if any(result.names(Status.PASSED) for _, result in attempts):
             break

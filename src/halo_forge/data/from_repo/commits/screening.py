@@ -89,12 +89,12 @@ class CommitScreening:
         self._whole_suite = first_problem if changed_files_only else None
         self._repeats_in_one_sandbox = any(commands.is_slow_to_start for commands, _ in ordered)
         test_command = self._repeat_command if changed_files_only else None
-        problems = [(_with_test_command(problem, test_command), self._repeat_command) for _, problem in ordered]
+        problems = [_with_test_command(problem, test_command) for _, problem in ordered]
         repeats = _REPEATS_AFTER if self._repeats_in_one_sandbox else 0
-        best, results = best_run(self._verifier.run_reference, problems, repeats, runner.failing)
+        best, results = best_run(self._verifier.run_reference, problems, self._repeat_command, repeats, runner.failing)
         self.commands = ordered[best][0]
         self._failed_before = frozenset[str]()
-        self._set_baseline(problems[best][0], results[best])
+        self._set_baseline(problems[best], results[best])
 
     def _set_baseline(self, problem: Problem, after: RepeatedRun) -> None:
         self._after = after  # the run after the change; `_passing` has the tests that pass in it

@@ -65,14 +65,14 @@ class RepeatedRun:
 
 
 def best_run(
-    run: _RunFunction, options: Sequence[tuple[Problem, str | None]], repeats: int, may_fail: Set[str]
+    run: _RunFunction, options: Sequence[Problem], rerun: str | None, repeats: int, may_fail: Set[str]
 ) -> tuple[int, list[RepeatedRun]]:
-    """Try each option until no test fails except those in `may_fail`. An option is a problem and its `rerun` command.
+    """Try each option until no test fails except those in `may_fail`. See `run_repeated` for `rerun`.
 
     Returns the index of the option with the most passing tests, and the result of each option that was tried.
     """
     results: list[RepeatedRun] = []
-    for problem, rerun in options:
+    for problem in options:
         # Repeat a failed run only if it may be the one that is used: no option follows, or failures are expected.
         is_last = len(results) == len(options) - 1
         results.append(run_repeated(run, problem, rerun, repeats, even_if_failed=is_last or bool(may_fail)))
@@ -80,7 +80,7 @@ def best_run(
             break
     best = max(range(len(results)), key=lambda number: len(results[number].names(Status.PASSED)))
     if len(options) > 1 and repeats and results[best].names(Status.PASSED) and not results[best].repeats:
-        results[best] = run_repeated(run, *options[best], repeats)  # its repetitions were skipped above
+        results[best] = run_repeated(run, options[best], rerun, repeats)  # its repetitions were skipped above
     return best, results
 
 
