@@ -83,7 +83,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
             note(line)
         stack.enter_context(folder.undoing_on_failure(restorer(log.key)))
         changed = [*_store_dependencies(request, log.key, runners, head.own), *_store_variables(request, log.key)]
-        factories = [_project_factory(request, log.key, suites, judge, cancel) for suites in runners.usable]
+        factories = [_project_factory(request, log.key, suites, judge) for suites in runners.usable]
         chooser = RunnerChooser(factories, [runner for runner, _ in runners.unusable], head, listener)
         first_runner = chooser.start(candidates.test_files)
         if changed:
@@ -129,15 +129,13 @@ def _first_notes(request: SetRequest, runners: RecognisedRunners, head: Tree, ca
     yield from (not_run_note(runner, head, why) for runner, why in runners.unusable)
 
 
-def _project_factory(
-    request: SetRequest, key: str, suites: Suites, judge: OpenJudge, cancel: threading.Event
-) -> ProjectFactory:
+def _project_factory(request: SetRequest, key: str, suites: Suites, judge: OpenJudge) -> ProjectFactory:
     arguments = judge.context, judge.tasks.context.versions
     verifier = CommitVerifier(*arguments)
     # Incremental builds need the fixed paths of the strict sandbox.
     is_incremental = suites.build_directories and judge.sandbox.tier is Tier.STRICT and speedups_enabled()
     quick_verifier = IncrementalVerifier(*arguments) if is_incremental else verifier
-    return ProjectFactory(request, key, suites, judge, verifier, quick_verifier, cancel)
+    return ProjectFactory(request, key, suites, judge, verifier, quick_verifier)
 
 
 def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[LogEntry]]:

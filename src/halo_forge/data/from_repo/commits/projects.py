@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import posixpath
 import shutil
-import threading
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -43,7 +42,6 @@ class ProjectFactory:
     judge: OpenJudge
     verifier: CommitVerifier
     quick_verifier: CommitVerifier
-    cancel: threading.Event
 
     @property
     def reused_build_s(self) -> float:
@@ -98,7 +96,7 @@ class ProjectFactory:
         """Check the toolchain of a problem's language, and compile its dependencies unless they are cached."""
 
         def stop_if_cancelled() -> None:
-            if self.cancel.is_set():
+            if self.judge.context.cancel is not None and self.judge.context.cancel.is_set():
                 raise Cancelled("stopped")
 
         try:
