@@ -9,7 +9,7 @@ import functools
 import re
 import textwrap
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -81,30 +81,24 @@ class Grammar:
     imports: str = _NEVER_MATCHES
 
 
-def _javascript(package: str, function: str) -> Grammar:
-    return Grammar(
-        (package, function),
-        definitions=r"(?:generator_)?function_(?:declaration|signature)|variable_declarator|type_alias_declaration"
-        r"|(?:abstract_)?method_(?:definition|signature)|(?:public_)?field_definition|property_(?:signature|identifier)"
-        r"|enum_assignment|assignment_expression",
-        types=r"(?:abstract_)?class_declaration|(?:interface|enum)_declaration|internal_module",
-        wrappers=r"export_statement|(?:lexical|variable|ambient)_declaration",
-        private=r"_|.*\n(?:static )?(?:#|private\b|protected\b)",  # _a, #a, private a
-        attribute=r"(?m)^\s*(this\.(\w+))\s*=(?!=)",
-        imports=r"export\s+(?:type\s+)?(?=[{*])|module\.exports\s*=\s*(?=\{[\w\s,]*\})",
-    )
-
-
-def _java_like(package: str, function: str = "language") -> Grammar:
-    return Grammar(
-        (package, function),
-        definitions=r"(?:method|constructor|field|constant|const|property|enum_member|annotation_type_element)_declaration"
-        r"|enum_(?:constant|case)|function_definition",
-        types=r"(?:class|interface|enum|record|struct|trait|namespace|annotation_type)_declaration",
-        private=r"(?s:.*\n[^(]*\bprivate\b)",
-    )
-
-
+_JAVASCRIPT = Grammar(
+    ("tree_sitter_javascript", "language"),
+    definitions=r"(?:generator_)?function_(?:declaration|signature)|variable_declarator|type_alias_declaration"
+    r"|(?:abstract_)?method_(?:definition|signature)|(?:public_)?field_definition|property_(?:signature|identifier)"
+    r"|enum_assignment|assignment_expression",
+    types=r"(?:abstract_)?class_declaration|(?:interface|enum)_declaration|internal_module",
+    wrappers=r"export_statement|(?:lexical|variable|ambient)_declaration",
+    private=r"_|.*\n(?:static )?(?:#|private\b|protected\b)",  # _a, #a, private a
+    attribute=r"(?m)^\s*(this\.(\w+))\s*=(?!=)",
+    imports=r"export\s+(?:type\s+)?(?=[{*])|module\.exports\s*=\s*(?=\{[\w\s,]*\})",
+)
+_JAVA = Grammar(
+    ("tree_sitter_java", "language"),
+    definitions=r"(?:method|constructor|field|constant|const|property|enum_member|annotation_type_element)_declaration"
+    r"|enum_(?:constant|case)|function_definition",
+    types=r"(?:class|interface|enum|record|struct|trait|namespace|annotation_type)_declaration",
+    private=r"(?s:.*\n[^(]*\bprivate\b)",
+)
 # This grammar is used for C too, because C and C++ headers have the same extension.
 _CPP = Grammar(
     ("tree_sitter_cpp", "language"),
@@ -138,15 +132,15 @@ GRAMMARS: Mapping[Language | None, Grammar] = {
         private=r"(?!.*\b(?:enum|trait|for)\b).*\n(?:#.*\n)*+(?!pub\s|impl\b|macro_rules)",
         imports=r"(?:pub(?:\([^)]*\))?\s+)?use\b",
     ),
-    Language.JAVASCRIPT: _javascript("tree_sitter_javascript", "language"),
-    Language.TYPESCRIPT: _javascript("tree_sitter_typescript", "language_typescript"),
+    Language.JAVASCRIPT: _JAVASCRIPT,
+    Language.TYPESCRIPT: replace(_JAVASCRIPT, package=("tree_sitter_typescript", "language_typescript")),
     Language.C: _CPP,
     Language.CPP: _CPP,
-    Language.JAVA: _java_like("tree_sitter_java"),
-    Language.CSHARP: _java_like("tree_sitter_c_sharp"),
-    Language.PHP: _java_like("tree_sitter_php", "language_php"),
+    Language.JAVA: _JAVA,
+    Language.CSHARP: replace(_JAVA, package=("tree_sitter_c_sharp", "language")),
+    Language.PHP: replace(_JAVA, package=("tree_sitter_php", "language_php")),
 }
-_TSX = _javascript("tree_sitter_typescript", "language_tsx")
+_TSX = replace(_JAVASCRIPT, package=("tree_sitter_typescript", "language_tsx"))
 
 
 def definitions(path: str, text: str) -> list[Definition]:
