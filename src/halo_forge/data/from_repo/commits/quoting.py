@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 
 from halo_forge._util.text import without_spaces
 from halo_forge.data.from_repo.commits.change import Change
@@ -28,7 +27,15 @@ class QuoteFinder:
 
     def first_in(self, text: str) -> str | None:
         """The first quote in a text: a whole line of the change, or a piece of it that the text marks as code."""
-        return next(self._quotes_in(text), None)
+        compact = without_spaces(text)
+        for line in self._new_lines:
+            if (code := without_spaces(line).rstrip("{:;,")) in compact and self._gives_answer_away(code):
+                return line.strip()
+        for marked in (*_FENCED_BLOCK.finditer(text), *_INLINE_CODE.finditer(text)):
+            code = without_spaces(marked["code"]).rstrip("{:;,")
+            if not _NOT_CODE.match(marked["code"]) and code in self._new_code and self._gives_answer_away(code):
+                return marked["code"].strip().partition("\n")[0]
+        return None
 
     def removed_from(self, text: str) -> str:
         """The text without the code blocks that quote the change, and without such quotes in its prose."""
@@ -37,16 +44,6 @@ class QuoteFinder:
         lines = "\n".join(line for line in text.split("\n") if not self.first_in(line))
         # A quote may also be wrapped over several lines.
         return "\n\n".join(part for part in lines.split("\n\n") if not self.first_in(part))
-
-    def _quotes_in(self, text: str) -> Iterator[str]:
-        compact = without_spaces(text)
-        for line in self._new_lines:
-            if (code := without_spaces(line).rstrip("{:;,")) in compact and self._gives_answer_away(code):
-                yield line.strip()
-        for marked in (*_FENCED_BLOCK.finditer(text), *_INLINE_CODE.finditer(text)):
-            code = without_spaces(marked["code"]).rstrip("{:;,")
-            if not _NOT_CODE.match(marked["code"]) and code in self._new_code and self._gives_answer_away(code):
-                yield marked["code"].strip().partition("\n")[0]
 
     def _gives_answer_away(self, code: str) -> bool:
         return len(code) >= _MIN_QUOTE_CHARS and not any(code in allowed for allowed in self._allowed)
