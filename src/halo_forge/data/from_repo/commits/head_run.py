@@ -56,7 +56,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
     tree, suites = factory.with_generated(files.tree), factory.suites
     language = factory.language(path for path in files.own.files if is_source(path, Roles()))
     attempts: list[tuple[CommandSet, RepeatedRun]] = []
-    for paths in suites.largest(files.own)[:_MAX_SUITES] or [[]]:  # with no known test files (--test), try once
+    for paths in suites.grouped(files.own, files.own.files)[:_MAX_SUITES] or [[]]:  # --test has no known test files
         if not (command_sets := suites.command_sets(files.own, paths, factory.roots(tree))):
             continue
         projects = [factory.of(tree, tree, tree, commands, Roles()) for commands in command_sets]  # with no change

@@ -81,7 +81,7 @@ class RunnerChooser:
         return next(filter(None, by_frequency), self.factories[0])
 
     def _with_most_tests(self, tree: Tree, paths: Sequence[str]) -> ProjectFactory | None:
-        counts = [factory.suites.count_in_suites(tree, paths) for factory in self.factories]
+        counts = [sum(map(len, factory.suites.grouped(tree, paths))) for factory in self.factories]
         return self.factories[counts.index(max(counts))] if any(counts) else None
 
     def _try_on_head(self, factory: ProjectFactory) -> WorkingRunner | UserError:

@@ -73,22 +73,17 @@ class Suites:
         """Those of the paths that may have tests of the runner, and that ``--tests`` selects."""
         return [path for path in paths if re.search(self.runner.test_files, path) and self.is_selected(path)]
 
-    def count_in_suites(self, tree: Tree, paths: Iterable[str]) -> int:
-        """How many of the paths are test files in one of these suites of a tree."""
-        runners = self._runners(tree)
-        return sum(_suite_of(path, runners) is not None for path in self.test_files(paths))
-
     def is_selected(self, path: str) -> bool:
         """Whether ``--tests`` allows this file."""
         return not self._selected_paths or any(_is_in(path, chosen) for chosen in self._selected_paths)
 
-    def largest(self, tree: Tree) -> list[list[str]]:
-        """The test files of each suite. The suite with the most comes first."""
+    def grouped(self, tree: Tree, paths: Iterable[str]) -> list[list[str]]:
+        """The test files among `paths`, for each suite of a tree. The suite with the most comes first."""
         runners = self._runners(tree)
         by_suite: dict[str | None, list[str]] = {}
-        for path in self.test_files(tree.files):
+        for path in self.test_files(paths):
             by_suite.setdefault(_suite_of(path, runners), []).append(path)
-        return sorted((paths for suite, paths in by_suite.items() if suite is not None), key=len, reverse=True)
+        return sorted((files for suite, files in by_suite.items() if suite is not None), key=len, reverse=True)
 
     def command_sets(
         self, tree: Tree, changed: Sequence[str], roots: Sequence[str], tests: Sequence[Edit] = ()
