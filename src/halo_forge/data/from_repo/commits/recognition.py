@@ -40,11 +40,9 @@ def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
         _reject_runner_in_parent(request)
     for runner in _detect_runners(request, tree):
         try:
+            runners.usable.append(Suites(request, tree, _installed_runner(request, tree, runner)))
             if runner is PYTEST:
-                runners.usable.append(_python_suites(request, tree))
                 runners.python = os.path.abspath(request.required_python())
-            else:
-                runners.usable.append(_other_suites(request, tree, runner))
         except UserError as error:
             runners.unusable.append((runner, error))
     if not runners.usable:
@@ -77,19 +75,17 @@ def _detect_runners(request: SetRequest, tree: Tree) -> list[Runner]:
     return with_selected or runners  # without --tests, nothing is selected
 
 
-def _python_suites(request: SetRequest, tree: Tree) -> Suites:
-    interpreter = find_interpreter(request.required_python())
-    runner = python_runner(tree, interpreter.packages or {})
-    if runner.name == PYTEST.name:
-        require_pytest(interpreter)
-    return Suites(request, tree, runner)
-
-
-def _other_suites(request: SetRequest, tree: Tree, runner: Runner) -> Suites:
+def _installed_runner(request: SetRequest, tree: Tree, runner: Runner) -> Runner:
+    """The runner to use for a detected one. Raises `UserError` if its packages are not installed."""
+    if runner is PYTEST:
+        interpreter = find_interpreter(request.required_python())
+        runner = python_runner(tree, interpreter.packages or {})
+        if runner.name == PYTEST.name:
+            require_pytest(interpreter)
     needs_packages = runner.manifest == "package.json" and runner.name != NODE_TEST
     if needs_packages and not any(ECOSYSTEMS["node"].locate(request.root, tree)):
         raise UserError(f"{request.typed} has no node_modules; install its packages, for example with npm ci")
-    return Suites(request, tree, runner)
+    return runner
 
 
 def _custom_runner(command: str, tree: Tree) -> Runner:
