@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import threading
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from datetime import date
@@ -13,7 +13,7 @@ from pathlib import Path
 
 from halo_forge.data.from_repo.commits.build import make_from_commits
 from halo_forge.data.from_repo.commits.runners import RUNNERS
-from halo_forge.data.from_repo.files import Snapshot, import_roots, read_repository
+from halo_forge.data.from_repo.files import import_roots, read_repository
 from halo_forge.data.from_repo.folder import TREE, Manifest, SetFolder
 from halo_forge.data.from_repo.history import History
 from halo_forge.data.from_repo.imports import documented_base
@@ -23,7 +23,7 @@ from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.data.from_repo.survey import Survey, survey
-from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
+from halo_forge.errors import Cancelled, StoreError, UserError
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember, restorer
@@ -32,8 +32,6 @@ from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.events import Counted, Done, Listener, Note
 from halo_forge.verifiers.python.interpreter import find_interpreter
-
-_MAX_PATHS_IN_NOTE = 3
 
 
 def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> RepositorySet:
@@ -106,9 +104,8 @@ def _make_from_functions(
     if request.other_python is not None:
         note(str(request.python_note()))
     python = find_interpreter(environment)
-    snapshot = read_repository(root, history)
-    tree, tests = snapshot.tree, request.tests
-    options = {"--since": since and str(since), "--tests": tests, "--fill-in": spec.fill_in}
+    tree, file_notes = read_repository(root, history)
+    options = {"--since": since and str(since), "--tests": request.tests, "--fill-in": spec.fill_in}
     inputs = {"files": tree.digest, "packages": python.packages, **options}
     with open_judge(replace(spec.judge_config(), python=environment), cancel) as judge:
         checkout = Checkout(judge.context, python, tree, import_roots(root, tree, python), (root, output))
@@ -123,10 +120,10 @@ def _make_from_functions(
         # A set of commits has stored "--commits": True, so it is not resumed here.
         manifest = None if spec.fresh else folder.stored_manifest({"--commits": None, **inputs})
         stored_survey = None if manifest is None else manifest.survey
-        for line in (*filter(None, [judge.sandbox.notice]), *_snapshot_notes(snapshot)):
+        for line in (*filter(None, [judge.sandbox.notice]), *file_notes):
             note(line)
         test_survey = stored_survey or survey(
-            checkout, functions, tests, lambda done, total: listener(Counted("tests", done, total))
+            checkout, functions, request.tests, lambda done, total: listener(Counted("tests", done, total))
         )
         for line in test_survey.notes:
             note(line)
@@ -155,15 +152,6 @@ def _documented_ids(functions: Sequence[Function], modules: Mapping[str, Module]
     by_name = {module.name: module for module in modules.values()}
     documented = (item for item in functions if item.definition.summary or documented_base(item, by_name))
     return frozenset(function.id for function in documented)
-
-
-def _snapshot_notes(snapshot: Snapshot) -> Iterable[str]:
-    groups = {"files that git does not track are in the set": snapshot.untracked}
-    groups |= {f"files that {why} are not in the set": paths for why, paths in snapshot.withheld.items()}
-    for what, paths in groups.items():
-        if paths:
-            more = f" and {len(paths) - _MAX_PATHS_IN_NOTE} more" if len(paths) > _MAX_PATHS_IN_NOTE else ""
-            yield f"{what}: {', '.join(map(quote_path, paths[:_MAX_PATHS_IN_NOTE]))}{more}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,6 @@ import os
 import re
 import stat
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from halo_forge.data.from_repo.history import History
@@ -26,6 +25,7 @@ from halo_forge.types.project import Tree, is_safe_relative_path
 from halo_forge.verifiers.python.interpreter import Interpreter
 
 MAX_FILE_MB = 16
+_MAX_PATHS_IN_NOTE = 3
 _MARKER_FILES = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", MANIFEST)  # mark directories that are not project code
 _SOURCE_COPY_DIRECTORY = re.compile(
     r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$"
@@ -44,28 +44,17 @@ PYTEST_CONFIG_FILES = ("pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini", "
 _SOURCE_DIRECTORIES = ("src", "lib", "python")
 
 
-@dataclass(slots=True)
-class Snapshot:
-    """The files of a repository that were chosen for a set.
+def read_repository(root: Path, history: History) -> tuple[Tree, list[str]]:
+    """Choose and read the files below the resolved path `root`. Raises `UserError` if unreadable or too large.
 
-    Attributes:
-        untracked: the paths among them that git does not track, if it tracks any.
-        withheld: paths that were left out although the tests may need them, by the reason.
+    Returns them with notes on the untracked ones, and on those that were left out although the tests may need them.
     """
-
-    tree: Tree = field(default_factory=Tree)
-    untracked: list[str] = field(default_factory=list)
-    withheld: dict[str, list[str]] = field(default_factory=dict)
-
-
-def read_repository(root: Path, history: History) -> Snapshot:
-    """Choose and read the files below the resolved path `root`. Raises `UserError` if unreadable or too large."""
-    snapshot, size = Snapshot(), 0
+    withheld, size = dict[str, list[str]](), 0
     files, executable = dict[str, bytes](), set[str]()
     try:
         for path in _FileWalker(root, history).files(root, is_in_package=False):
             if (why := _why_withheld(root, path, history)) is not None:
-                snapshot.withheld.setdefault(why, []).append(path)
+                withheld.setdefault(why, []).append(path)
                 continue
             files[path] = (root / path).read_bytes()
             if (root / path).stat().st_mode & stat.S_IXUSR:
@@ -76,9 +65,16 @@ def read_repository(root: Path, history: History) -> Snapshot:
                 raise UserError(f"{quote_path(str(root))} has more than {limit}; name the directory of one project")
     except OSError as error:
         raise UserError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
-    snapshot.tree = Tree(files, frozenset(executable))
-    snapshot.untracked = sorted(files.keys() - history.tracked) if history.tracked else []
-    return snapshot
+
+    notes = [f"files that {why} are not in the set: {_listed(paths)}" for why, paths in withheld.items()]
+    if history.tracked and (untracked := sorted(files.keys() - history.tracked)):
+        notes.insert(0, f"files that git does not track are in the set: {_listed(untracked)}")
+    return Tree(files, frozenset(executable)), notes
+
+
+def _listed(paths: list[str]) -> str:
+    more = f" and {len(paths) - _MAX_PATHS_IN_NOTE} more" if len(paths) > _MAX_PATHS_IN_NOTE else ""
+    return ", ".join(map(quote_path, paths[:_MAX_PATHS_IN_NOTE])) + more
 
 
 def is_secret(name: str) -> bool:
