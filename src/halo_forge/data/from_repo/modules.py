@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import Any, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from halo_forge.errors import JudgeError
 from halo_forge.problems.projects.masked_functions import source_lines
@@ -97,15 +97,11 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
             outline["path"],
             _import_name(outline["path"], checkout.roots),
             lines[outline["path"]],
-            [_definition(**fields) for fields in outline["definitions"]],
+            [Definition(**fields) for fields in outline["definitions"]],
             [Import(*parts) for parts in outline["imports"]],
         )
         for outline in JobReport.of(execution).lines_with("path")
     }
-
-
-def _definition(header: int, docstring: int, **fields: Any) -> Definition:
-    return Definition(signature_end=header, docstring_end=docstring, **fields)
 
 
 def _import_name(path: str, roots: tuple[str, ...]) -> str:

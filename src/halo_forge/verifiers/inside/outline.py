@@ -34,9 +34,8 @@ def outline(source: str) -> dict[str, Any]:
 def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> Iterator[dict[str, Any]]:
     for node in statements:
         first, last = _first_line(node), _last_line(node, lines)
-        # All values are line numbers: "first" is that of the first decorator, and "line" that of the `def`. "header",
-        # "docstring" and "last" are where the header, the docstring and the body end.
-        span = {"first": first, "line": node.lineno, "header": last, "docstring": last, "last": last}
+        # All values are line numbers; `Definition` says what they mean.
+        span = {"first": first, "line": node.lineno, "signature_end": last, "docstring_end": last, "last": last}
         if isinstance(node, (ast.Assign, ast.AnnAssign)):
             target = node.targets[0] if isinstance(node, ast.Assign) else node.target
             if isinstance(target, ast.Name):
@@ -44,11 +43,11 @@ def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> I
         elif isinstance(node, (*FUNCTIONS, ast.ClassDef)):
             body_statements = node.body[1:] if ast.get_docstring(node) is not None else node.body
             if _begins_line(node.body[0], lines):  # false for "def f(): return 1"
-                span["header"] = span["docstring"] = _first_line(node.body[0]) - 1
+                span["signature_end"] = span["docstring_end"] = _first_line(node.body[0]) - 1
                 if ast.get_docstring(node):
-                    span["docstring"] = (node.body[0].end_lineno or last) if body_statements else last
+                    span["docstring_end"] = (node.body[0].end_lineno or last) if body_statements else last
                 if body_statements and not _begins_line(body_statements[0], lines):  # code on the docstring's line
-                    span["docstring"] = last
+                    span["docstring_end"] = last
             first_paragraph = (ast.get_docstring(node) or "").strip().partition("\n\n")[0]
             summary = " ".join(first_paragraph.split())[:_MAX_SUMMARY_CHARS]
             if isinstance(node, ast.ClassDef):
