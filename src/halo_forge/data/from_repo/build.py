@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import threading
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from datetime import date
@@ -137,19 +137,20 @@ def _make_from_functions(
                 remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
-            source_modules = {path: module for path, module in modules.items() if path not in test_survey.of_tests}
+            source_modules = {module.name: module for module in modules if module.path not in test_survey.of_tests}
             python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
             maker = _ProblemMaker(
                 checkout, source_modules, documented, test_survey, history, since, python_version, spec.fill_in
             )
             decided_ids = folder.problems.keys() | folder.left_out.keys()
-            pending = [item for item in functions if item.id not in decided_ids and item.module.path in source_modules]
+            undecided = (item for item in functions if item.id not in decided_ids)
+            pending = [item for item in undecided if item.module.path not in test_survey.of_tests]
             return folder, _add_problems(folder, maker, pending, spec, listener)
 
 
-def _documented_ids(functions: Sequence[Function], modules: Mapping[str, Module]) -> frozenset[str]:
+def _documented_ids(functions: Sequence[Function], modules: Iterable[Module]) -> frozenset[str]:
     """The ids of the functions that have a docstring, or that inherit one."""
-    by_name = {module.name: module for module in modules.values()}
+    by_name = {module.name: module for module in modules}
     documented = (item for item in functions if item.definition.summary or documented_base(item, by_name))
     return frozenset(function.id for function in documented)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import PurePosixPath
@@ -81,8 +81,8 @@ class Function:
         return self.module.lines[self.definition.docstring_end : self.definition.last]
 
 
-def read_modules(checkout: Checkout) -> dict[str, Module]:
-    """The modules that the project's Python can parse, by path. Raises `JudgeError` if the sandbox fails."""
+def read_modules(checkout: Checkout) -> list[Module]:
+    """The modules that the project's Python can parse. Raises `JudgeError` if the sandbox fails."""
     lines = {}
     for path, content in checkout.tree.files.items():
         if path.endswith(".py") and not is_test(path):
@@ -92,8 +92,8 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
     execution = checkout.context.run(checkout.command("outline", checkout.limits(_OUTLINE_CPU_S), sources=sources))
     if execution.exit_code != 0:
         raise JudgeError(f"the project could not be parsed: {execution.failure_reason}")
-    return {
-        outline["path"]: Module(
+    return [
+        Module(
             outline["path"],
             _import_name(outline["path"], checkout.roots),
             lines[outline["path"]],
@@ -101,7 +101,7 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
             [Import(*parts) for parts in outline["imports"]],
         )
         for outline in JobReport.of(execution).lines_with("path")
-    }
+    ]
 
 
 def _import_name(path: str, roots: tuple[str, ...]) -> str:
@@ -110,17 +110,15 @@ def _import_name(path: str, roots: tuple[str, ...]) -> str:
     return ".".join(relative_path.with_suffix("").parts).removesuffix(".__init__")
 
 
-def functions_of(modules: Mapping[str, Module]) -> list[Function]:
+def functions_of(modules: Iterable[Module]) -> list[Function]:
     """The project's own functions that have a body, in a pseudo-random but reproducible order."""
-    return sorted(_functions(modules), key=lambda function: hashlib.sha256(function.id.encode()).digest())
-
-
-def _functions(modules: Mapping[str, Module]) -> Iterator[Function]:
+    functions = []
     seen = Counter[str]()
-    for module in modules.values():
+    for module in modules:
         if _VENDORED_DIRECTORIES.isdisjoint(PurePosixPath(module.path).parts):
             for definition in module.definitions:
                 if definition.kind == "function":
                     name = f"{module.name}.{definition.name}"
                     seen[name] += 1  # a property's setter has the name of its getter
-                    yield Function(name if seen[name] == 1 else f"{name}-{seen[name]}", module, definition)
+                    functions.append(Function(name if seen[name] == 1 else f"{name}-{seen[name]}", module, definition))
+    return sorted(functions, key=lambda function: hashlib.sha256(function.id.encode()).digest())

@@ -19,12 +19,11 @@ _OMISSION_MARK = "# ..."
 _MAX_VARIABLE_LINES = 8
 
 
-def function_prompt(function: Function, modules: Mapping[str, Module], python: str, exceptions: Sequence[str]) -> str:
+def function_prompt(function: Function, by_name: Mapping[str, Module], python: str, exceptions: Sequence[str]) -> str:
     """Build the prompt that asks a model to write the body of `function`.
 
     `python` is the Python version that runs the tests, and `exceptions` are the errors and warnings that they expect.
     """
-    by_name = {item.name: item for item in modules.values()}
     path = function.module.path
     name = function.definition.name
     kind = "method" if "." in name else "function"
