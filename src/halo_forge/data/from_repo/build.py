@@ -15,7 +15,6 @@ from halo_forge.data.from_repo.commits.build import make_from_commits
 from halo_forge.data.from_repo.commits.runners import RUNNERS
 from halo_forge.data.from_repo.files import import_roots, read_repository
 from halo_forge.data.from_repo.folder import TREE, Manifest, SetFolder
-from halo_forge.data.from_repo.history import History
 from halo_forge.data.from_repo.imports import documented_base
 from halo_forge.data.from_repo.modules import Function, Module, functions_of, read_modules
 from halo_forge.data.from_repo.prompt import function_prompt
@@ -138,14 +137,11 @@ def _make_from_functions(
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
             source_modules = {module.name: module for module in modules if module.path not in test_survey.of_tests}
-            python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
-            maker = _ProblemMaker(
-                checkout, source_modules, documented, test_survey, history, since, python_version, spec.fill_in
-            )
+            maker = _ProblemMaker(request, checkout, source_modules, documented, test_survey, since)
             decided_ids = folder.problems.keys() | folder.left_out.keys()
             undecided = (item for item in functions if item.id not in decided_ids)
             pending = [item for item in undecided if item.module.path not in test_survey.of_tests]
-            return folder, _add_problems(folder, maker, pending, spec, listener)
+            return folder, _add_problems(folder, maker, pending, listener)
 
 
 def _documented_ids(functions: Sequence[Function], modules: Iterable[Module]) -> frozenset[str]:
@@ -159,14 +155,12 @@ def _documented_ids(functions: Sequence[Function], modules: Iterable[Module]) ->
 class _ProblemMaker:
     """Turns a function of the repository into a problem in which the model has to write the function's body."""
 
+    request: SetRequest
     checkout: Checkout
     modules: Mapping[str, Module]
     documented: frozenset[str]
     survey: Survey
-    history: History
     since: date | None
-    python: str  # the version, such as "3.12"
-    fill_in: int | None  # for fill-in-the-middle, the token budget of the surrounding code
 
     def why_unusable(self, function: Function) -> LeftOut | None:
         """Why a function cannot become a problem, if that is clear without running it; otherwise ``None``."""
@@ -197,7 +191,8 @@ class _ProblemMaker:
         if isinstance(screened, LeftOut):
             return screened
         day = self._date_written(function)
-        function_fields = record.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
+        function_fields = record.model_copy(update={"fill_in": self.request.spec.fill_in}).model_dump(exclude_none=True)
+        python = ".".join(self.checkout.python.version.split(".")[:2])  # such as 3.12
         return {
             "id": function.id,
             "category": function.module.name,
@@ -205,18 +200,18 @@ class _ProblemMaker:
             **({} if day is None else {"date": str(day)}),
             "in_process": screened.in_process,
             "time_limit": screened.limits.cpu_s,
-            "prompt": function_prompt(function, self.modules, self.python, self.survey.exceptions.get(function.id, ())),
+            "prompt": function_prompt(function, self.modules, python, self.survey.exceptions.get(function.id, ())),
             "repo_function": {**function_fields, "tests": project_and_function(screened)[0].expected_tests},
         }
 
     def _date_written(self, function: Function) -> date | None:
-        return self.history.date_written(function.module.path, function.definition.docstring_end + 1, function.body)
+        first_line = function.definition.docstring_end + 1
+        return self.request.history.date_written(function.module.path, first_line, function.body)
 
 
-def _add_problems(
-    folder: SetFolder, maker: _ProblemMaker, functions: Sequence[Function], spec: FromRepoSpec, listener: Listener
-) -> int:
+def _add_problems(folder: SetFolder, maker: _ProblemMaker, functions: Sequence[Function], listener: Listener) -> int:
     """Keep or reject each function in order, until the limit is reached. Returns how many were not tried."""
+    spec = maker.request.spec
     waiting = deque[Function]()
     for function in functions:
         if (left_out := maker.why_unusable(function)) is None:
