@@ -16,6 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from platformdirs import user_cache_path, user_config_path
+
 from halo_forge.data.from_repo.history import History
 
 _VENV_NAMES = (".venv", "venv", "env")
@@ -75,7 +77,7 @@ def _project_environments(project: Path, root: Path, history: History) -> Iterat
 def _poetry_environments(project: Path) -> list[Path]:
     """Poetry names an environment after a hash of its project's directory. The newest comes first."""
     digest = base64.urlsafe_b64encode(hashlib.sha256(os.fsencode(project)).digest()).decode()[:8]
-    cache = os.environ.get("POETRY_CACHE_DIR") or _env_or_home_path("XDG_CACHE_HOME", ".cache") / "pypoetry"
+    cache = os.environ.get("POETRY_CACHE_DIR") or user_cache_path("pypoetry")
     folder = os.environ.get("POETRY_VIRTUALENVS_PATH") or _poetry_configured_path() or "{cache-dir}/virtualenvs"
     environments = Path(os.path.expanduser(folder.replace("{cache-dir}", str(cache)))).glob(f"*-{digest}-py*")
     return sorted(environments, key=lambda path: path.lstat().st_mtime, reverse=True)
@@ -83,7 +85,7 @@ def _poetry_environments(project: Path) -> list[Path]:
 
 def _poetry_configured_path() -> str | None:
     with suppress(OSError, ValueError, LookupError, TypeError):
-        config = _env_or_home_path("XDG_CONFIG_HOME", ".config") / "pypoetry/config.toml"
+        config = user_config_path("pypoetry") / "config.toml"
         return str(tomllib.loads(config.read_text())["virtualenvs"]["path"])
     return None
 
@@ -94,10 +96,6 @@ def _conda_environments(project: Path) -> Iterator[Path]:
             names = _CONDA_NAME.findall(file.read_text())
             known = Path(os.path.expanduser("~/.conda/environments.txt")).read_text().splitlines()
             yield from (Path(path) for path in known if Path(path).name in names)
-
-
-def _env_or_home_path(variable: str, default: str) -> Path:
-    return Path(os.environ.get(variable) or os.path.expanduser(f"~/{default}"))
 
 
 def _is_local_env(path: Path, root: Path, history: History, marker: str) -> bool:
