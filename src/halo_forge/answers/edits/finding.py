@@ -99,12 +99,11 @@ class _Scanner:
         info = fence["info"].strip()[:_MAX_LABEL_CHARS]
         words = re.split(r"[\s:=\"']+", info)[:_MAX_INFO_WORDS]
         tag = words[0]
-        names = (_label_path(text, self._is_editable) for text in (*words, self._prose))
+        names = (self._label_path(text) for text in (*words, self._prose))
         name = next(filter(None, names), None)
 
         body = self._read_body(index, _language_of(name, tag, self._language))
-        mentioned = _mentioned_path(self._prose, self._is_editable)
-        changes = list(_changes_in_block(body, tag, name, mentioned, self._in_heading, self._is_editable))
+        changes = list(self._changes_in_block(body, tag, name))
         self._prose = "" if changes else "".join(body)  # the block may hold only the path for the next block
         self._in_heading = None
         return changes
@@ -118,7 +117,7 @@ class _Scanner:
         self._next_line = bisect_left(self._offsets, extent.after)
 
         is_unclosed = extent.end == extent.after < len(self._answer)  # the next block starts without a closing fence
-        if is_unclosed and len(body) > 1 and self._is_editable(_label_path(body[-1], self._is_editable) or ""):
+        if is_unclosed and len(body) > 1 and self._is_editable(self._label_path(body[-1]) or ""):
             self._next_line -= 1  # its last line names the next block
             return body[:-1]
         return body
@@ -134,18 +133,85 @@ class _Scanner:
 
     def _take_name(self) -> str | None:
         """The file that the preceding prose names for an unfenced edit. The prose is consumed, and not used again."""
-        name = _label_path(self._prose, self._is_editable) or _mentioned_path(self._prose, self._is_editable)
+        name = self._label_path(self._prose) or self._mentioned_path(self._prose)
         self._prose = ""
         self._in_heading = None
         return name
 
     def _read_prose(self) -> None:
         line = self._lines[self._next_line]
-        if line.startswith(("#", "**")) or _label_path(line, self._is_editable):
-            self._in_heading = _mentioned_path(line, self._is_editable)
+        if line.startswith(("#", "**")) or self._label_path(line):
+            self._in_heading = self._mentioned_path(line)
         if not _BLANK_OR_TAG.fullmatch(line):
             self._prose = line
         self._next_line += 1
+
+    def _changes_in_block(self, body: list[str], tag: str, name: str | None) -> Iterator[Change]:
+        """The changes in a fenced block. `name` is the path on the fence, or alone on the line above it."""
+        mentioned = self._mentioned_path(self._prose)  # a weaker hint, as is the heading above the block
+        # An editable diff file is written, not applied.
+        is_diff_file = name is not None and name.endswith((".diff", ".patch")) and self._is_editable(name)
+        if any(map(SEARCH.fullmatch, body)):
+            yield from self._replacements(body, name or mentioned)
+        elif not is_diff_file and (start := _start_of_diff(body)) is not None:
+            path_above = self._label_path(body[start - 1]) if start else None
+            is_here_document = start > 0 and "<<" in body[start - 1]  # then more shell commands may follow
+            end = end_of_diff(body, start) if is_here_document else len(body)
+            yield from read_diff(body[start:end], path_above or name or mentioned)
+        elif not is_diff_file and tag in _DIFF_TAGS:  # a ```diff block without headers
+            path_above = self._label_path(body[0]) if body and self._is_editable(body[0]) else None
+            yield from read_diff(body[1:] if path_above else body, path_above or name or mentioned)
+        elif len(body) == 1 and name is None and self._label_path(body[0]):
+            return  # only the label of the next block
+        elif body and (first_line_path := self._label_path(body[0])) and self._is_editable(first_line_path):
+            yield from self._split_labelled_files(body)  # the block starts with a path, such as "// src/a.c"
+        elif name is not None:
+            yield WholeFile(name, joined(body))
+        elif tag.lower() not in _NON_FILE_TAGS:
+            yield WholeFile(mentioned or self._in_heading, joined(body), is_guess=True)
+
+    def _split_labelled_files(self, body: list[str]) -> Iterator[Change]:
+        """Split a block that holds several files, each of which starts with its path, alone or in a comment."""
+        starts: dict[str, int] = {}
+        for at, line in enumerate(body):
+            may_be_label = "." in line and (at == 0 or line.startswith(("//", "#")))
+            if may_be_label and (name := self._label_path(line)) and self._is_editable(name):
+                starts.setdefault(name, at)
+        ends = [*list(starts.values())[1:], len(body)]
+        for (name, start), end in zip(starts.items(), ends, strict=True):
+            # A path in a comment is kept, so that the line numbers stay.
+            is_comment = body[start].lstrip().startswith(("//", "#", "/*", "<!--"))
+            first = start if is_comment else start + 1
+            yield WholeFile(name, joined(body[first:end]))
+
+    def _replacements(self, body: list[str], name: str | None) -> Iterator[Change]:
+        at = 0
+        while at < len(body):
+            if SEARCH.fullmatch(body[at]):
+                change, at = read_replacement(body, at, name)
+                yield change
+            else:
+                name = self._label_path(body[at]) or name
+                at += 1
+
+    def _label_path(self, line: str) -> str | None:
+        """The file name that a line consists of; ``None`` if the line contains anything else."""
+        if len(line) > _MAX_LABEL_CHARS:
+            return None
+        bare = line.strip(" \t#*`:")
+        if self._is_editable(bare):  # it may have spaces in it, which _LABEL does not allow
+            return bare
+        label = _LABEL.fullmatch(line)
+        if label is None:
+            return None
+        path = label["path"]
+        return path if self._is_editable(path) or _HAS_EXTENSION.search(path) else None
+
+    def _mentioned_path(self, sentence: str) -> str | None:
+        """The one editable file that a sentence names."""
+        words = (word.rstrip(".") for word in re.findall(_PATH, sentence[-_MAX_LABEL_CHARS:]))
+        names = set(filter(self._is_editable, words))
+        return names.pop() if len(names) == 1 else None
 
 
 def _opens_block(fence: Fence) -> bool:
@@ -194,34 +260,6 @@ def _language_of(name: str | None, tag: str, default: Language) -> Language | No
     return NAMES.get(tag.lower()) if tag else default
 
 
-def _changes_in_block(
-    body: list[str], tag: str, name: str | None, mentioned: str | None, in_heading: str | None, is_editable: IsEditable
-) -> Iterator[Change]:
-    """The changes in the `body` of a fenced block. `name` is the path on the fence, or alone on the line above it.
-
-    `mentioned` and `in_heading` are weaker hints, from the sentence and from the heading above the block.
-    """
-    is_diff_file = name is not None and name.endswith((".diff", ".patch")) and is_editable(name)  # written, not applied
-    if any(map(SEARCH.fullmatch, body)):
-        yield from _replacements(body, name or mentioned, is_editable)
-    elif not is_diff_file and (start := _start_of_diff(body)) is not None:
-        path_above = _label_path(body[start - 1], is_editable) if start else None
-        is_here_document = start > 0 and "<<" in body[start - 1]  # then more shell commands may follow
-        end = end_of_diff(body, start) if is_here_document else len(body)
-        yield from read_diff(body[start:end], path_above or name or mentioned)
-    elif not is_diff_file and tag in _DIFF_TAGS:  # a ```diff block without headers
-        path_above = _label_path(body[0], is_editable) if body and is_editable(body[0]) else None
-        yield from read_diff(body[1:] if path_above else body, path_above or name or mentioned)
-    elif len(body) == 1 and name is None and _label_path(body[0], is_editable):
-        return  # only the label of the next block
-    elif body and (first_line_path := _label_path(body[0], is_editable)) and is_editable(first_line_path):
-        yield from _split_labelled_files(body, is_editable)  # the block starts with a path, such as "// src/a.c"
-    elif name is not None:
-        yield WholeFile(name, joined(body))
-    elif tag.lower() not in _NON_FILE_TAGS:
-        yield WholeFile(mentioned or in_heading, joined(body), is_guess=True)
-
-
 def _start_of_diff(body: list[str]) -> int | None:
     """The index of a diff's first header in a block; ``None`` if more than a path or a command is above it."""
     for at, line in enumerate(body[:_MAX_DIFF_START_LINES]):
@@ -231,50 +269,3 @@ def _start_of_diff(body: list[str]) -> int | None:
         if is_content or not _BEFORE_DIFF.match(line[:_MAX_LABEL_CHARS]):
             break
     return None
-
-
-def _split_labelled_files(body: list[str], is_editable: IsEditable) -> Iterator[Change]:
-    """Split a block that holds several files, each of which starts with its path, alone or in a comment."""
-    starts: dict[str, int] = {}
-    for at, line in enumerate(body):
-        may_be_label = "." in line and (at == 0 or line.startswith(("//", "#")))
-        if may_be_label and (name := _label_path(line, is_editable)) and is_editable(name):
-            starts.setdefault(name, at)
-    ends = [*list(starts.values())[1:], len(body)]
-    for (name, start), end in zip(starts.items(), ends, strict=True):
-        # A path in a comment is kept, so that the line numbers stay.
-        is_comment = body[start].lstrip().startswith(("//", "#", "/*", "<!--"))
-        first = start if is_comment else start + 1
-        yield WholeFile(name, joined(body[first:end]))
-
-
-def _replacements(body: list[str], name: str | None, is_editable: IsEditable) -> Iterator[Change]:
-    at = 0
-    while at < len(body):
-        if SEARCH.fullmatch(body[at]):
-            change, at = read_replacement(body, at, name)
-            yield change
-        else:
-            name = _label_path(body[at], is_editable) or name
-            at += 1
-
-
-def _label_path(line: str, is_editable: IsEditable) -> str | None:
-    """The file name that a line consists of; ``None`` if the line contains anything else."""
-    if len(line) > _MAX_LABEL_CHARS:
-        return None
-    bare = line.strip(" \t#*`:")
-    if is_editable(bare):  # it may have spaces in it, which _LABEL does not allow
-        return bare
-    label = _LABEL.fullmatch(line)
-    if label is None:
-        return None
-    path = label["path"]
-    return path if is_editable(path) or _HAS_EXTENSION.search(path) else None
-
-
-def _mentioned_path(sentence: str, is_editable: IsEditable) -> str | None:
-    """The one editable file that a sentence names."""
-    words = (word.rstrip(".") for word in re.findall(_PATH, sentence[-_MAX_LABEL_CHARS:]))
-    names = set(filter(is_editable, words))
-    return names.pop() if len(names) == 1 else None
