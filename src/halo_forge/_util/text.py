@@ -22,6 +22,11 @@ def without_spaces(text: AnyStr) -> AnyStr:
     return text[:0].join(text.split())  # text[:0] is "" or b""
 
 
+def indent_of(line: str) -> str:
+    """The white space with which a line starts."""
+    return line[: len(line) - len(line.lstrip())]
+
+
 def natural_sort_key(name: str) -> list[str | tuple[int, str]]:
     """A sort key that puts ``500 tokens`` before ``1000 tokens``."""
     parts = re.split("([0-9]+)", name)  # numbers are at the odd positions

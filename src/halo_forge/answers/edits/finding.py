@@ -11,9 +11,9 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from itertools import accumulate
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.edits.changes import BadEdit, Change, WholeFile, joined, lines_of
 from halo_forge.answers.edits.diffs import end_of_diff, read_diff, starts_diff
-from halo_forge.answers.edits.places import indent_of
 from halo_forge.answers.edits.replacements import SEARCH, read_replacement
 from halo_forge.answers.extract.blocks import Fence, dedent, find_fences, opening_indent, read_block
 from halo_forge.types.languages import NAMES, Language

@@ -11,8 +11,9 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from functools import lru_cache, partial
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.edits.changes import BadEdit, Hunk, Patch, joined, lines_of
-from halo_forge.answers.edits.places import SearchableLines, indent_of
+from halo_forge.answers.edits.places import SearchableLines
 
 # A line that starts a definition: "def f", "type T struct {" or "int f("
 _DEFINITION = re.compile(

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property, partial
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.edits.changes import BadEdit, joined
 
 _TAB_WIDTHS: tuple[int, ...] = (4, 2, 8)
@@ -67,11 +68,6 @@ class SearchableLines:
         """For each quoted line that is not blank: its indentation in the edit, and in the file."""
         pairs = zip(quoted, self.lines[at : at + len(quoted)], strict=True)
         return [(indent_of(in_edit), indent_of(in_file)) for in_edit, in_file in pairs if in_edit.strip()]
-
-
-def indent_of(line: str) -> str:
-    """The white space with which a line starts."""
-    return line[: len(line) - len(line.lstrip())]
 
 
 def _new_indent(line: str, correct: _Reindent) -> str | None:

@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.edits.changes import BadEdit, Replacement, joined, lines_of
-from halo_forge.answers.edits.places import SearchableLines, indent_of
+from halo_forge.answers.edits.places import SearchableLines
 
 SEARCH = re.compile(r"\s*+(?:<{5,9} ?(?:(?i:SEARCH)|ORIGINAL)|-{5,9} ?SEARCH)>?\s*")
 _DIVIDER = re.compile(r"={5,9}\s*")

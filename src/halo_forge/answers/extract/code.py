@@ -12,6 +12,7 @@ from collections.abc import Container
 from functools import cached_property
 from itertools import pairwise
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.extract.literals import without_literals
 from halo_forge.answers.extract.syntax import NAMES, READS, REPLACES_INPUT, WRITES
 from halo_forge.types.languages import Language
@@ -174,10 +175,10 @@ class Code:
         if position < 0:
             return False
         first_line = self._unindented.count("\n", 0, position)
-        indentation = _indentation(self.lines[first_line])
+        indentation = len(indent_of(self.lines[first_line]))
         next_lines = self.lines[first_line + len(excerpt.lines) :][:1]
-        ends_early = any(_indentation(line) > indentation or line.lstrip()[0] in ")]}" for line in next_lines)
-        was_dedented = indentation > _indentation(excerpt.lines[0])
+        ends_early = any(len(indent_of(line)) > indentation or line.lstrip()[0] in ")]}" for line in next_lines)
+        was_dedented = indentation > len(indent_of(excerpt.lines[0]))
         return ends_early or was_dedented
 
     def can_replace(self, other: Code | None) -> bool:
@@ -194,7 +195,3 @@ class Code:
         spans = pairwise([*starts, len(self.text)])
         ends = [end for start, end in spans if not _DECORATOR_OR_BLANK.match(self.masked, start, end)]
         return [Code(self.text[start:end], self.language) for start, end in pairwise([0, *ends[:-1], len(self.text)])]
-
-
-def _indentation(line: str) -> int:
-    return len(line) - len(line.lstrip())

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import ClassVar
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS
 from halo_forge.answers.extract.literals import without_literals
 from halo_forge.types import FinishReason, Language, Problem, TestStyle
@@ -130,8 +131,7 @@ class FunctionEnd:
 
 
 def _indent(line: str) -> int:
-    expanded = line.expandtabs(4)
-    return len(expanded) - len(expanded.lstrip())
+    return len(indent_of(line).expandtabs(4))
 
 
 def _closing_brace(masked: str) -> int | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.data.from_repo.imports import documented_base, resolve
 from halo_forge.data.from_repo.modules import Definition, Function, Module
@@ -126,7 +127,7 @@ def _without_body(module: Module, definition: Definition, *, with_docstring: boo
     """A definition without its body. For a class, that is the part before its members."""
     last = definition.docstring_end if with_docstring else definition.signature_end
     lines = module.lines[definition.first - 1 : last]
-    indent = lines[0].removesuffix(lines[0].lstrip())
+    indent = indent_of(lines[0])
     body_indent = indent + ("\t" if "\t" in indent else "    ")
     if definition.kind == "variable":
         if len(lines) > _MAX_VARIABLE_LINES:

@@ -16,7 +16,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 
-from halo_forge.answers.edits.places import indent_of
+from halo_forge._util.text import indent_of
 from halo_forge.tasks.project import runner_config
 from halo_forge.types.project import Project
 from halo_forge.verifiers.frameworks.reports import TestResult

@@ -11,8 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from halo_forge._util.text import without_spaces
-from halo_forge.answers.edits.places import indent_of
+from halo_forge._util.text import indent_of, without_spaces
 from halo_forge.data.from_repo.commits.change import LEXERS, Change, Edit, language_of
 from halo_forge.tasks.project.own_tests import is_defined_as, split_tests
 
