@@ -27,6 +27,15 @@ def indent_of(line: str) -> str:
     return line[: len(line) - len(line.lstrip())]
 
 
+def end_of_brackets(code: str, pair: str, start: int = 0, depth: int = 0) -> int | None:
+    """The position after the first bracket of `pair` that leaves none open, if `depth` are open at `start`."""
+    for bracket in re.compile(f"[{re.escape(pair)}]").finditer(code, start):
+        depth += 1 if bracket[0] == pair[0] else -1
+        if depth <= 0:
+            return bracket.end()
+    return None
+
+
 def natural_sort_key(name: str) -> list[str | tuple[int, str]]:
     """A sort key that puts ``500 tokens`` before ``1000 tokens``."""
     parts = re.split("([0-9]+)", name)  # numbers are at the odd positions

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import ClassVar
 
-from halo_forge._util.text import indent_of
+from halo_forge._util.text import end_of_brackets, indent_of
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS
 from halo_forge.answers.extract.literals import without_literals
 from halo_forge.types import FinishReason, Language, Problem, TestStyle
@@ -72,7 +72,7 @@ class FunctionEnd:
     def cut(self, text: str) -> str | None:
         """The text up to the function's closing brace; ``None`` if it is open, or what follows may be needed."""
         masked = without_literals(text[:_MAX_CHARACTERS], self.problem.language)
-        end = _closing_brace(masked)
+        end = end_of_brackets(masked, "{}", depth=1)
         if end is None or "```" in text[:end]:
             return None
 
@@ -132,16 +132,6 @@ class FunctionEnd:
 
 def _indent(line: str) -> int:
     return len(indent_of(line).expandtabs(4))
-
-
-def _closing_brace(masked: str) -> int | None:
-    """The position after the brace that closes the block in which `masked` starts."""
-    depth = 1
-    for brace in re.finditer(r"[{}]", masked):
-        depth += 1 if brace[0] == "{" else -1
-        if depth == 0:
-            return brace.end()
-    return None
 
 
 def _has_prototype(masked: str) -> bool:

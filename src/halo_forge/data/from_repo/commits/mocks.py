@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from halo_forge._util.text import indent_of, without_spaces
+from halo_forge._util.text import end_of_brackets, indent_of, without_spaces
 from halo_forge.data.from_repo.commits.change import LEXERS, Change, Edit, language_of
 from halo_forge.tasks.project.own_tests import is_defined_as, split_tests
 
@@ -34,7 +34,6 @@ _MOCK = re.compile(
 )
 _CHECKS_ARGUMENTS = re.compile(r"\bwith_args\b|assert_\w+_with\b|assert_(?:any_call|has_calls)|CalledWith\b")
 _CALLEE = re.compile(r"\b(?P<keyword>(?:def|class|func|function|fn) +)?(?P<chain>\w++(?:\.\w++)*+)\(")  # "os.getcwd("
-_BRACKET = re.compile(r"[()]")
 # A description can have these words without meaning a call.
 _COMMON_WORDS = frozenset(
     {"add", "call", "create", "delete", "exists", "get", "list", "load", "log", "now", "open", "parse", "post", "put"}
@@ -94,13 +93,12 @@ def _names_with_new_expectation(before: str, after: str) -> set[str]:
     ends = [mock.start() for mock in mocks[1:]] + [len(after)]
     for mock, end in zip(mocks, ends, strict=False):
         for check in _CHECKS_ARGUMENTS.finditer(after, mock.start(), end):
-            if without_spaces(after[check.start() : _end_of_call(after, check.end())]) not in old:
+            if without_spaces(after[check.start() : end_of_brackets(after, "()", check.end())]) not in old:
                 names.add(mock[mock.lastindex or 0])
     return names
 
 
-def _introduced_calls(source: Iterable[Edit], description: str) -> _Calls:
-    edits = list(source)
+def _introduced_calls(edits: Sequence[Edit], description: str) -> _Calls:
     before = Counter(call for edit in edits for call in _calls(edit.path, edit.before))
     after = Counter(call for edit in edits for call in _calls(edit.path, edit.after))
     new, removed = (Counter(name for name, _ in calls.elements()) for calls in (after - before, before - after))
@@ -116,20 +114,11 @@ def _calls(path: str, text: str) -> Iterator[tuple[str, str]]:
     code = lexer.mask_literals(text)
     for callee in _CALLEE.finditer(code):
         if not callee["keyword"]:
-            call = without_spaces(text[callee.start() : _end_of_call(code, callee.end() - 1)]).replace(",)", ")")
+            end = end_of_brackets(code, "()", callee.end(), depth=1)
+            call = without_spaces(text[callee.start() : end]).replace(",)", ")")
             # Include the indentation: a re-indented call runs under other conditions, so it counts as changed.
             call = indent_of(text[text.rfind("\n", 0, callee.start()) + 1 : callee.end()]) + call
             yield from ((name, call) for name in callee["chain"].split("."))
-
-
-def _end_of_call(code: str, start: int) -> int:
-    """The position after the parenthesis that closes the first one from `start` on."""
-    depth = 0
-    for bracket in _BRACKET.finditer(code, start):
-        depth += 1 if bracket[0] == "(" else -1
-        if depth <= 0:
-            return bracket.end()
-    return len(code)
 
 
 def _is_mentioned(name: str, description: str) -> bool:
