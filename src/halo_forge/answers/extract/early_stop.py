@@ -99,7 +99,7 @@ class ProgramEnd:
         """Whether the code of an answer's last block is unfinished, or only quoted from the problem."""
         if not is_finished_code(code, code.last_defined(self._tested_names)) or _TO_DO.search(code.text):
             return True
-        if without_spaces(code.text) in self._prompt_without_spaces:
+        if without_spaces(code.text) in without_spaces(self.problem.prompt):
             return True
         before_block = re.split("```|~~~", answer)[-3:-2]  # the text before the last block, if there is one
         return any(_FIRST_STEP.search(prose.rstrip().rpartition("\n")[2]) for prose in before_block)
@@ -127,10 +127,6 @@ class ProgramEnd:
     @cached_property
     def _prompt_words(self) -> set[str]:
         return set(re.findall(r"[\w$]+", self.problem.prompt))
-
-    @cached_property
-    def _prompt_without_spaces(self) -> str:
-        return without_spaces(self.problem.prompt)
 
     @cached_property
     def _tested_methods(self) -> set[str]:
