@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from pydantic import BaseModel
 
+from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.data.audit import trivial
 from halo_forge.data.audit.mutants import mutants
@@ -194,8 +195,7 @@ class Auditor:
 
     def _verdict(self, problem: Problem, source: str) -> Verdict:
         """Judge Python source as if it were a model's answer, so that it gets the imports of the prompt."""
-        fence = "`" * (10 if "```" in source else 3)  # longer than any fence in the source
-        return judge(self._verifier, problem, Sample(problem.id, 0, f"{fence}python\n{source}\n{fence}"))
+        return judge(self._verifier, problem, Sample(problem.id, 0, code_block(source, "python")))
 
     def _check_mutants(self, problem: Problem, tree: ast.Module, reference: Verdict, audit: ProblemAudit) -> None:
         limit_s = problem.limits.apply(self._limits).cpu_s
