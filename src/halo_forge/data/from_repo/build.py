@@ -13,9 +13,8 @@ from pathlib import Path
 
 from halo_forge.data.from_repo.commits.build import make_from_commits
 from halo_forge.data.from_repo.commits.runners import RUNNERS
-from halo_forge.data.from_repo.files import Snapshot, import_roots, read_repository
+from halo_forge.data.from_repo.files import import_roots, read_repository
 from halo_forge.data.from_repo.folder import TREE, Manifest, SetFolder
-from halo_forge.data.from_repo.history import History
 from halo_forge.data.from_repo.imports import documented_base
 from halo_forge.data.from_repo.modules import Function, Module, functions_of, read_modules
 from halo_forge.data.from_repo.prompt import function_prompt
@@ -23,7 +22,7 @@ from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.data.from_repo.survey import Survey, survey
-from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
+from halo_forge.errors import Cancelled, StoreError, UserError
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember, restorer
@@ -32,8 +31,6 @@ from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.events import Counted, Done, Listener, Note
 from halo_forge.verifiers.python.interpreter import find_interpreter
-
-_MAX_PATHS_IN_NOTE = 3
 
 
 def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> RepositorySet:
@@ -106,9 +103,8 @@ def _make_from_functions(
     if request.other_python is not None:
         note(str(request.python_note()))
     python = find_interpreter(environment)
-    snapshot = read_repository(root, history)
-    tree, tests = snapshot.tree, request.tests
-    options = {"--since": since and str(since), "--tests": tests, "--fill-in": spec.fill_in}
+    tree, file_notes = read_repository(root, history)
+    options = {"--since": since and str(since), "--tests": request.tests, "--fill-in": spec.fill_in}
     inputs = {"files": tree.digest, "packages": python.packages, **options}
     with open_judge(replace(spec.judge_config(), python=environment), cancel) as judge:
         checkout = Checkout(judge.context, python, tree, import_roots(root, tree, python), (root, output))
@@ -123,10 +119,10 @@ def _make_from_functions(
         # A set of commits has stored "--commits": True, so it is not resumed here.
         manifest = None if spec.fresh else folder.stored_manifest({"--commits": None, **inputs})
         stored_survey = None if manifest is None else manifest.survey
-        for line in (*filter(None, [judge.sandbox.notice]), *_snapshot_notes(snapshot)):
+        for line in (*filter(None, [judge.sandbox.notice]), *file_notes):
             note(line)
         test_survey = stored_survey or survey(
-            checkout, functions, tests, lambda done, total: listener(Counted("tests", done, total))
+            checkout, functions, request.tests, lambda done, total: listener(Counted("tests", done, total))
         )
         for line in test_survey.notes:
             note(line)
@@ -140,44 +136,31 @@ def _make_from_functions(
                 remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
-            source_modules = {path: module for path, module in modules.items() if path not in test_survey.of_tests}
-            python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
-            maker = _ProblemMaker(
-                checkout, source_modules, documented, test_survey, history, since, python_version, spec.fill_in
-            )
+            source_modules = {module.name: module for module in modules if module.path not in test_survey.of_tests}
+            maker = _ProblemMaker(request, checkout, source_modules, documented, test_survey, since)
             decided_ids = folder.problems.keys() | folder.left_out.keys()
-            pending = [item for item in functions if item.id not in decided_ids and item.module.path in source_modules]
-            return folder, _add_problems(folder, maker, pending, spec, listener)
+            undecided = (item for item in functions if item.id not in decided_ids)
+            pending = [item for item in undecided if item.module.path not in test_survey.of_tests]
+            return folder, _add_problems(folder, maker, pending, listener)
 
 
-def _documented_ids(functions: Sequence[Function], modules: Mapping[str, Module]) -> frozenset[str]:
+def _documented_ids(functions: Sequence[Function], modules: Iterable[Module]) -> frozenset[str]:
     """The ids of the functions that have a docstring, or that inherit one."""
-    by_name = {module.name: module for module in modules.values()}
+    by_name = {module.name: module for module in modules}
     documented = (item for item in functions if item.definition.summary or documented_base(item, by_name))
     return frozenset(function.id for function in documented)
-
-
-def _snapshot_notes(snapshot: Snapshot) -> Iterable[str]:
-    groups = {"files that git does not track are in the set": snapshot.untracked}
-    groups |= {f"files that {why} are not in the set": paths for why, paths in snapshot.withheld.items()}
-    for what, paths in groups.items():
-        if paths:
-            more = f" and {len(paths) - _MAX_PATHS_IN_NOTE} more" if len(paths) > _MAX_PATHS_IN_NOTE else ""
-            yield f"{what}: {', '.join(map(quote_path, paths[:_MAX_PATHS_IN_NOTE]))}{more}"
 
 
 @dataclass(frozen=True, slots=True)
 class _ProblemMaker:
     """Turns a function of the repository into a problem in which the model has to write the function's body."""
 
+    request: SetRequest
     checkout: Checkout
     modules: Mapping[str, Module]
     documented: frozenset[str]
     survey: Survey
-    history: History
     since: date | None
-    python: str  # the version, such as "3.12"
-    fill_in: int | None  # for fill-in-the-middle, the token budget of the surrounding code
 
     def why_unusable(self, function: Function) -> LeftOut | None:
         """Why a function cannot become a problem, if that is clear without running it; otherwise ``None``."""
@@ -208,7 +191,8 @@ class _ProblemMaker:
         if isinstance(screened, LeftOut):
             return screened
         day = self._date_written(function)
-        function_fields = record.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
+        function_fields = record.model_copy(update={"fill_in": self.request.spec.fill_in}).model_dump(exclude_none=True)
+        python = ".".join(self.checkout.python.version.split(".")[:2])  # such as 3.12
         return {
             "id": function.id,
             "category": function.module.name,
@@ -216,18 +200,18 @@ class _ProblemMaker:
             **({} if day is None else {"date": str(day)}),
             "in_process": screened.in_process,
             "time_limit": screened.limits.cpu_s,
-            "prompt": function_prompt(function, self.modules, self.python, self.survey.exceptions.get(function.id, ())),
+            "prompt": function_prompt(function, self.modules, python, self.survey.exceptions.get(function.id, ())),
             "repo_function": {**function_fields, "tests": project_and_function(screened)[0].expected_tests},
         }
 
     def _date_written(self, function: Function) -> date | None:
-        return self.history.date_written(function.module.path, function.definition.docstring_end + 1, function.body)
+        first_line = function.definition.docstring_end + 1
+        return self.request.history.date_written(function.module.path, first_line, function.body)
 
 
-def _add_problems(
-    folder: SetFolder, maker: _ProblemMaker, functions: Sequence[Function], spec: FromRepoSpec, listener: Listener
-) -> int:
+def _add_problems(folder: SetFolder, maker: _ProblemMaker, functions: Sequence[Function], listener: Listener) -> int:
     """Keep or reject each function in order, until the limit is reached. Returns how many were not tried."""
+    spec = maker.request.spec
     waiting = deque[Function]()
     for function in functions:
         if (left_out := maker.why_unusable(function)) is None:

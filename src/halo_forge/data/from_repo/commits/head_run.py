@@ -32,8 +32,8 @@ _IDLE_AFTER_S, _IDLE_CPU_SHARE = 40, 0.25  # tests below this CPU share for this
 
 
 @dataclass(frozen=True, slots=True)
-class HeadTestRun:
-    """What the tests of the newest commit showed.
+class WorkingRunner:
+    """A runner that works in the sandbox, and what its tests showed at HEAD.
 
     Attributes:
         commands: the commands with which the most tests passed.
@@ -41,13 +41,14 @@ class HeadTestRun:
         cpu_s: the CPU time of building and running them.
     """
 
+    factory: ProjectFactory
     commands: CommandSet
     passing: frozenset[str]
     failing: frozenset[str]
     cpu_s: float
 
 
-def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> HeadTestRun:
+def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> WorkingRunner:
     """Compile the dependencies, and run the tests of the largest suite that works.
 
     Raises `UserError` if no test passes, because older commits are then unlikely to work either.
@@ -55,7 +56,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
     tree, suites = factory.with_generated(files.tree), factory.suites
     language = factory.language(path for path in files.own.files if is_source(path, Roles()))
     attempts: list[tuple[CommandSet, RepeatedRun]] = []
-    for paths in suites.largest(files.own)[:_MAX_SUITES] or [[]]:  # with no known test files (--test), try once
+    for paths in suites.grouped(files.own, files.own.files)[:_MAX_SUITES] or [[]]:  # --test has no known test files
         if not (command_sets := suites.command_sets(files.own, paths, factory.roots(tree))):
             continue
         projects = [factory.of(tree, tree, tree, commands, Roles()) for commands in command_sets]  # with no change
@@ -65,7 +66,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
         listener(Waiting(f"running the tests with {suites.runner.name}"))
         run = partial(factory.quick_verifier.run_tests, changed={})
         with _warning_if_idle(listener):
-            _, results = best_run(run, [(problem, None) for problem in problems], repeats=0, may_fail=set())
+            _, results = best_run(run, problems, rerun=None, repeats=0, may_fail=set())
         attempts += zip(command_sets, results, strict=False)
         if any(result.names(Status.PASSED) for _, result in attempts):
             break
@@ -81,7 +82,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
     result = replace(result, cpu_s=result.cpu_s + factory.reused_build_s)
     for line in _notes(factory, files, commands, result, log):
         listener(Note(f"note: {line}"))
-    return HeadTestRun(commands, passing, result.names(Status.FAILED), result.cpu_s)
+    return WorkingRunner(factory, commands, passing, result.names(Status.FAILED), result.cpu_s)
 
 
 @contextmanager

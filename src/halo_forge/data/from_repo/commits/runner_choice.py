@@ -8,10 +8,9 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from halo_forge.data.from_repo.commits.change import Change, language_of
-from halo_forge.data.from_repo.commits.head_run import HeadTestRun, run_head_tests
+from halo_forge.data.from_repo.commits.head_run import WorkingRunner, run_head_tests
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.recognition import not_run_note
 from halo_forge.data.from_repo.commits.runners import Runner
@@ -22,13 +21,6 @@ from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
 
 _TESTED_AS = {Language.TYPESCRIPT: Language.JAVASCRIPT, Language.C: Language.CPP}  # languages that share a runner
-
-
-class WorkingRunner(NamedTuple):
-    """A runner that works in the sandbox: the factory of its projects, and the result of its tests at HEAD."""
-
-    factory: ProjectFactory
-    head_run: HeadTestRun
 
 
 class RunnerChooser:
@@ -89,14 +81,14 @@ class RunnerChooser:
         return next(filter(None, by_frequency), self.factories[0])
 
     def _with_most_tests(self, tree: Tree, paths: Sequence[str]) -> ProjectFactory | None:
-        counts = [factory.suites.count_in_suites(tree, paths) for factory in self.factories]
+        counts = [sum(map(len, factory.suites.grouped(tree, paths))) for factory in self.factories]
         return self.factories[counts.index(max(counts))] if any(counts) else None
 
     def _try_on_head(self, factory: ProjectFactory) -> WorkingRunner | UserError:
         name = factory.suites.runner.name
         if name not in self._head_results:
             try:
-                self._head_results[name] = WorkingRunner(factory, run_head_tests(factory, self._head, self._listener))
+                self._head_results[name] = run_head_tests(factory, self._head, self._listener)
             except UserError as error:
                 self._head_results[name] = error
         return self._head_results[name]
