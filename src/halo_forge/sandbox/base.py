@@ -199,11 +199,6 @@ class Command:
     merge_stderr: bool = False
     archive: str | None = None
 
-    @property
-    def input(self) -> bytes | tuple[int, int]:
-        """The command's standard input: `streams` if it is set, otherwise `stdin`."""
-        return self.stdin if self.streams is None else self.streams
-
 
 @dataclass(frozen=True, slots=True)
 class Volume:

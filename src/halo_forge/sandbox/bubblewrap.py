@@ -151,9 +151,7 @@ class BubblewrapSandbox:
                 status_output=status_output,
                 parse_root=lambda output: _status_number("child-pid", output),
             )
-            execution = supervise(
-                bwrap, command.limits, command.input, self._cancel, uid, gauge, merge_stderr=command.merge_stderr
-            )
+            execution = supervise(bwrap, command, self._cancel, uid, gauge)
             exit_code = _status_number("exit-code", status_output.content)
             if execution.killed_by is None and exit_code is None:
                 message = last_line(execution.stdout if command.merge_stderr else execution.stderr)
@@ -192,9 +190,7 @@ class BubblewrapSandbox:
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ForkedProcess(zygote, command, kind, fds)
-            execution = supervise(
-                fork, command.limits, command.input, self._cancel, zygote.uid, merge_stderr=command.merge_stderr
-            )
+            execution = supervise(fork, command, self._cancel, zygote.uid)
             if not zygote.can_isolate:
                 # If isolation has worked before, the cause is this command or a temporary shortage, so other commands
                 # may still use zygotes.

@@ -24,7 +24,7 @@ from pathlib import Path
 from halo_forge._util.clock import RunningClock
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import WORKDIR, ResourceLimits
+from halo_forge.sandbox.base import WORKDIR, Command
 from halo_forge.sandbox.environment import input_file, pipe
 from halo_forge.sandbox.shortage import MachineWatch
 from halo_forge.sandbox.spawned import OutputStream, SpawnedProcess
@@ -73,18 +73,15 @@ class Gauge:
 
 def supervise(
     process: SpawnedProcess | ForkedProcess,
-    limits: ResourceLimits,
-    stdin: bytes | tuple[int, int],
+    command: Command,
     cancel: threading.Event | None = None,
     uid: int | None = None,
     gauge: Gauge | None = None,
-    *,
-    merge_stderr: bool = False,
 ) -> Execution:
     """Run a process until it ends or reaches a limit, then kill and reap its whole process tree.
 
     Args:
-        stdin: see `Command.input`.
+        command: what the process runs. Its limits and standard streams are used here.
         cancel: once set, all processes are killed at the next measurement.
         uid: the owner of the output pipes, if it is not the user of this process. Only the owner can open them by
             name, for example as ``/dev/stdout``.
@@ -100,7 +97,7 @@ def supervise(
     gauge = gauge or Gauge()
     with contextlib.ExitStack() as stack:
         try:
-            supervisor = _Supervisor(process, limits, stdin, uid, gauge, stack, merge_stderr)
+            supervisor = _Supervisor(process, command, uid, gauge, stack)
         except OSError as error:
             raise JudgeError(f"{process.name} cannot be run: {error.strerror}") from error
         try:
@@ -144,15 +141,13 @@ class _Supervisor:
     def __init__(
         self,
         process: SpawnedProcess | ForkedProcess,
-        limits: ResourceLimits,
-        stdin: bytes | tuple[int, int],
+        command: Command,
         uid: int | None,
         gauge: Gauge,
         stack: contextlib.ExitStack,
-        merge_stderr: bool,
     ) -> None:
         self.process = process
-        self.limits = limits
+        self.limits = command.limits
         self.gauge = gauge
         self.machine = MachineWatch(gauge.directory)
         self.interval_s = _MEASURE_EVERY_S if gauge.until is None else _MEASURE_UNLIMITED_EVERY_S
@@ -162,18 +157,18 @@ class _Supervisor:
             if uid is not None:
                 for fd in (child_out, child_err):
                     os.fchown(fd, uid, uid)
-            if isinstance(stdin, bytes):
-                child_in = input_file(stdin, child_ends)
+            if command.streams is None:
+                child_in = input_file(command.stdin, child_ends)
             else:  # the ends of two pipes, which replace both stdin and stdout
-                child_in, child_out = stdin
-                for fd in stdin:
+                child_in, child_out = command.streams
+                for fd in command.streams:
                     os.fchmod(fd, 0o666)  # the two ends of a pipe have one owner, and may go to two users
             self.started = time.monotonic()
             self.clock = RunningClock(self.interval_s)
-            process.start((child_in, child_out, child_out if merge_stderr else child_err), stack)
+            process.start((child_in, child_out, child_out if command.merge_stderr else child_err), stack)
         self.is_session_niceness_set = False
-        self.stdout = OutputStream(stdout, limits.output_bytes)
-        self.stderr = OutputStream(stderr, limits.output_bytes)
+        self.stdout = OutputStream(stdout, self.limits.output_bytes)
+        self.stderr = OutputStream(stderr, self.limits.output_bytes)
         self.outputs = [stream for stream in (self.stdout, self.stderr, process.status_output) if stream is not None]
         self.poller = select.poll()
         for fd in (process.fd, *(stream.fd for stream in self.outputs)):

@@ -80,9 +80,7 @@ class UnsafeSandbox:
             process = SpawnedProcess(
                 [*self._argv_prefix, *prlimit_command(limits), *fds.argv()], fds.inherited, env, cwd, command.niceness
             )
-            execution = supervise(
-                process, command.limits, command.input, self._cancel, gauge=gauge, merge_stderr=command.merge_stderr
-            )
+            execution = supervise(process, command, self._cancel, gauge=gauge)
             if execution.killed_by is not None:
                 return replace(execution, result=fds.result())
             signal_number = -process.status if process.status < 0 else None

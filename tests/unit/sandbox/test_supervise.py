@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.spawned import SpawnedProcess
 from halo_forge.sandbox.supervise import supervise
 from support.patience import SOON_S
@@ -44,7 +44,7 @@ def _late(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_what_has_ended_by_the_first_look_was_not_late(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ResourceLimits, "wall_s", 0.2)
     process = SpawnedProcess(["/bin/echo", "done"], (), {})
-    seen = supervise(process, LIMITS, b"")
+    seen = supervise(process, Command(tuple(process.argv), LIMITS))
     assert (seen.killed_by, process.status, seen.stdout) == (None, 0, b"done\n")
 
 
@@ -53,7 +53,7 @@ def test_what_has_ended_by_the_first_look_was_not_late(monkeypatch: pytest.Monke
 def test_what_was_written_by_then_is_read_up_to_the_cap(most: int) -> None:
     limits = replace(LIMITS, output_bytes=most)
     process = SpawnedProcess([sys.executable, "-I", "-S", "-c", WRITES_MUCH], (), {})
-    seen = supervise(process, limits, b"")
+    seen = supervise(process, Command(tuple(process.argv), limits))
     assert process.status == 0
     assert len(seen.stdout) == len(seen.stderr) == min(most, MUCH)
     assert seen.truncated is (most < MUCH)
@@ -63,5 +63,5 @@ def test_output_is_read_although_measuring_takes_longer_than_its_interval(monkey
     """As on a busy machine. A program would otherwise wait at its full pipe until the time is up."""
     monkeypatch.setattr(proc.WaitMeter, "measure", lambda *_: time.sleep(0.1))
     process = SpawnedProcess(["/bin/sh", "-c", f"sleep 0.3; head -c {MUCH} /dev/zero"], (), {})
-    seen = supervise(process, LIMITS, b"")
+    seen = supervise(process, Command(tuple(process.argv), LIMITS))
     assert (seen.killed_by, len(seen.stdout)) == (None, MUCH)

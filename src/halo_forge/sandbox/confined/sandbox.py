@@ -110,9 +110,7 @@ class ConfinedSandbox:
             fork = ConfinedProcess(zygote, command, kind, fds)
             files_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
             gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + files_bytes, zygote.uid)
-            execution = supervise(
-                fork, command.limits, command.input, self._cancel, zygote.uid, gauge, merge_stderr=command.merge_stderr
-            )
+            execution = supervise(fork, command, self._cancel, zygote.uid, gauge)
             if not zygote.can_isolate:
                 raise ZygoteFailed(last_line(execution.stderr) or "a fork can't be isolated")
             # Hide the real working directory, so that messages are the same in every run and in both sandboxes.
@@ -136,15 +134,7 @@ class ConfinedSandbox:
             with zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
                 fds = Descriptors(command, stack)
                 fork = ConfinedProcess(zygote, command, kind, fds)
-                execution = supervise(
-                    fork,
-                    command.limits,
-                    command.input,
-                    self._cancel,
-                    zygote.uid,
-                    gauge,
-                    merge_stderr=command.merge_stderr,
-                )
+                execution = supervise(fork, command, self._cancel, zygote.uid, gauge)
                 if not zygote.can_isolate:
                     raise ZygoteFailed(last_line(execution.stderr or execution.stdout) or "a fork can't be isolated")
                 return fds.completed(execution, fork.exit_code(execution))
