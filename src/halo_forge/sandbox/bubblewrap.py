@@ -42,6 +42,7 @@ from halo_forge.sandbox.environment import (
     environment,
     find_tool,
     input_file,
+    judge_errors,
     max_rlimits,
     prlimit_command,
     rlimits,
@@ -125,22 +126,18 @@ class BubblewrapSandbox:
     @contextlib.contextmanager
     def _reserved_uid(self) -> Iterator[int | None]:
         with contextlib.ExitStack() as stack:
-            try:
+            with judge_errors():
                 uid = stack.enter_context(self._uid_slots.uid()) if self._uid_slots else None
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             yield uid
 
     def _run_fresh(
         self, command: Command, gauge: Gauge | None, *, uid: int | None, volume: Volume | None = None
     ) -> Execution:
         with contextlib.ExitStack() as stack:
-            try:
+            with judge_errors():
                 fds = Descriptors(command, stack)
                 status_fd, write_status_fd = fds.pipe()
                 argv = list(self._argv(command, fds, uid, write_status_fd, volume))
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             # bwrap's own environment has only the marker by which `Guard` finds it, so /proc/1/environ leaks nothing.
             status_output = OutputStream(status_fd, _MAX_STATUS_BYTES)
             bwrap = SpawnedProcess(
@@ -185,10 +182,8 @@ class BubblewrapSandbox:
 
     def _run_forked(self, command: Command, kind: Zygote) -> Execution:
         with self._zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
-            try:
+            with judge_errors():
                 fds = Descriptors(command, stack)
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ForkedProcess(zygote, command, kind, fds)
             execution = supervise(fork, command, self._cancel, zygote.uid)
             if not zygote.can_isolate:

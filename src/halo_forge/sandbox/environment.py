@@ -44,6 +44,15 @@ def environment(command: Command, workdir: str = WORKDIR) -> dict[str, str]:
     return {"PATH": PATH, "PWD": workdir, "HOME": workdir, "TMPDIR": workdir, "LC_ALL": "C.UTF-8", **command.env}
 
 
+@contextlib.contextmanager
+def judge_errors(what: str = "the sandbox failed") -> Iterator[None]:
+    """Turn an `OSError` into a `JudgeError` whose message starts with `what`."""
+    try:
+        yield
+    except OSError as error:
+        raise JudgeError(f"{what}: {error.strerror}") from error
+
+
 class Descriptors:
     """The file descriptors for one run of a command. They are closed with `stack`."""
 

@@ -25,7 +25,7 @@ from halo_forge._util.clock import RunningClock
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import WORKDIR, Command
-from halo_forge.sandbox.environment import input_file, pipe
+from halo_forge.sandbox.environment import input_file, judge_errors, pipe
 from halo_forge.sandbox.shortage import MachineWatch
 from halo_forge.sandbox.spawned import OutputStream, SpawnedProcess
 from halo_forge.sandbox.zygote.job import ForkedProcess
@@ -96,10 +96,8 @@ def supervise(
     """
     gauge = gauge or Gauge()
     with contextlib.ExitStack() as stack:
-        try:
+        with judge_errors(f"{process.name} cannot be run"):
             supervisor = _Supervisor(process, command, uid, gauge, stack)
-        except OSError as error:
-            raise JudgeError(f"{process.name} cannot be run: {error.strerror}") from error
         try:
             supervisor.loop(cancel)
         finally:

@@ -18,10 +18,9 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, Tier, Volume, VolumeSession
-from halo_forge.sandbox.environment import PATH, Descriptors, find_tool, prlimit_command, rlimits
+from halo_forge.sandbox.environment import PATH, Descriptors, find_tool, judge_errors, prlimit_command, rlimits
 from halo_forge.sandbox.spawned import MARK, Guard, SpawnedProcess, become_subreaper, reap_zombies
 from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.sweep import kill_marked
@@ -46,7 +45,7 @@ class UnsafeSandbox:
 
     def run(self, command: Command) -> Execution:
         with contextlib.ExitStack() as stack:
-            try:
+            with judge_errors("a temporary directory cannot be made"):
                 home = stack.enter_context(
                     tempfile.TemporaryDirectory(prefix="halo-forge-", ignore_cleanup_errors=True)
                 )
@@ -55,8 +54,6 @@ class UnsafeSandbox:
                     path.parent.mkdir(parents=True, exist_ok=True)
                     path.write_bytes(content)
                     path.chmod(0o555)
-            except OSError as error:
-                raise JudgeError(f"a temporary directory cannot be made: {error.strerror}") from error
             gauge = Gauge()
             gauge.directory = Path(home)
             return self._run_in(cwd=home, home=home, command=command, gauge=gauge)
@@ -71,10 +68,8 @@ class UnsafeSandbox:
         threads = proc.threads_of(os.getuid())  # the kernel counts all processes of the user
         limits = rlimits(command.limits, threads + command.limits.processes)
         with contextlib.ExitStack() as stack:
-            try:
+            with judge_errors("a program's input cannot be prepared"):
                 fds = Descriptors(command, stack)
-            except OSError as error:
-                raise JudgeError(f"a program's input cannot be prepared: {error.strerror}") from error
             stack.callback(_kill_marked, mark)
             env = {"PATH": PATH, "HOME": home, "TMPDIR": home, "LC_ALL": "C.UTF-8", **command.env, MARK: mark}
             process = SpawnedProcess(
@@ -95,10 +90,8 @@ class UnsafeSandbox:
 def _kill_marked(mark: str) -> None:
     """Kill processes that left the job's session, by their mark. Raises `JudgeError` if /proc can't be listed."""
     for _ in range(_MAX_ROUNDS):
-        try:
+        with judge_errors("what a program left behind can't be found"):
             killed_pids = kill_marked(f"{MARK}={mark}")
-        except OSError as error:
-            raise JudgeError(f"what a program left behind can't be found: {error.strerror}") from error
         for pid in killed_pids:
             with contextlib.suppress(ChildProcessError):  # not an orphan, but the child of a different marked process
                 os.waitpid(pid, 0)

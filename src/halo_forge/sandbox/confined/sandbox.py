@@ -24,6 +24,7 @@ from halo_forge.sandbox.environment import (
     Descriptors,
     UidSlots,
     find_tool,
+    judge_errors,
     speedups_enabled,
 )
 from halo_forge.sandbox.spawned import become_subreaper
@@ -99,14 +100,12 @@ class ConfinedSandbox:
     def _run_forked(self, command: Command, kind: Zygote) -> Execution:
         with self._zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
             assert isinstance(zygote, ConfinedZygote)
-            try:
+            with judge_errors():
                 fds = Descriptors(command, stack)
                 if command.archive is not None and speedups_enabled():
                     files = dict(command.files)
                     unpack(files.pop(command.archive), zygote.workdir, zygote.uid)
                     command = replace(command, files=files)
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ConfinedProcess(zygote, command, kind, fds)
             files_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
             gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + files_bytes, zygote.uid)
