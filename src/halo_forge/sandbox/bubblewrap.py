@@ -26,7 +26,6 @@ import json
 import logging
 import os
 import signal
-import socket
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -34,7 +33,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
+from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.bubblewrap_mounts import mount_arguments
 from halo_forge.sandbox.environment import (
     Descriptors,
@@ -43,15 +42,14 @@ from halo_forge.sandbox.environment import (
     find_tool,
     input_file,
     judge_errors,
-    max_rlimits,
     prlimit_command,
     rlimits,
     speedups_enabled,
 )
 from halo_forge.sandbox.seccomp import filter_program
-from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, start_process
+from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper
 from halo_forge.sandbox.supervise import Gauge, supervise
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed
+from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed, spawn_zygote
 from halo_forge.sandbox.zygote.job import ForkedProcess, ZygotePool
 from halo_forge.sandbox.zygote.process_calls import HOST_NAME
 from halo_forge.types import Execution
@@ -201,31 +199,15 @@ class BubblewrapSandbox:
 
     def _start_zygote(self, kind: Zygote) -> RunningZygote:
         """Start a zygote in a sandbox that lets it create namespaces. Code of a sample never runs directly in it."""
-        control, zygote_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        control.setblocking(False)
         with contextlib.ExitStack() as stack:
-            stack.enter_context(zygote_control)
             uids = stack.enter_context(contextlib.ExitStack())
             uid = uids.enter_context(self._uid_slots.uid()) if self._uid_slots else None
             fds = Descriptors(kind.start, stack)
-            fds.inherited.append(zygote_control.fileno())
             argv = [*self._bwrap_arguments(kind.start, fds, uid, trusted=True)]
             for name, directory in kind.own_mounts.items():
                 argv += ["--ro-bind", str(directory), f"{WORKDIR}/{name}"]
-            argv += ["--", *prlimit_command(max_rlimits())]
-            argv += [
-                str(zygote_control.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv
-            ]
             stdin = input_file(b"", stack)  # Python notes at its start whether standard input can seek
-            process = start_process(
-                argv,
-                fds.inherited,
-                {MARK: self._guard.mark},
-                stdin=stdin,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-            )
-            zygote_control.close()
+            process, control = spawn_zygote(kind, [*argv, "--"], fds.inherited, {MARK: self._guard.mark}, stdin)
             outer_ids = None if self._as_root else (os.getuid(), os.getgid())
             zygote = RunningZygote(process, control, uid, outer_ids)
             try:

@@ -78,12 +78,9 @@ class SpawnedProcess:
 
     def start(self, streams: Sequence[int], stack: contextlib.ExitStack) -> None:
         """Start the process with stdin, stdout and stderr, or raise OSError. `stack` is closed after the run."""
-        stdin, stdout, stderr = streams
         niceness_increment = self.niceness - os.getpriority(os.PRIO_PROCESS, 0)
         nice = (find_tool("nice"), "-n", str(niceness_increment)) if niceness_increment > 0 else ()
-        self._process = start_process(
-            [*nice, *self.argv], self.pass_fds, self.env, stdin=stdin, stdout=stdout, stderr=stderr, cwd=self.cwd
-        )
+        self._process = start_process([*nice, *self.argv], self.pass_fds, self.env, streams, self.cwd)
         stack.callback(kill_and_reap, self._process)
         self._stack = stack
         self.fd = self._pidfd(self._process.pid)
@@ -185,16 +182,10 @@ class Guard:
 
 
 def start_process(
-    argv: Sequence[str],
-    pass_fds: Sequence[int],
-    env: dict[str, str],
-    *,
-    stdin: int,
-    stdout: int,
-    stderr: int,
-    cwd: str | None = None,
+    argv: Sequence[str], pass_fds: Sequence[int], env: dict[str, str], streams: Sequence[int], cwd: str | None
 ) -> subprocess.Popen[bytes]:
     """Start a process in its own session, with default signal handling, umask and personality."""
+    stdin, stdout, stderr = streams
     return subprocess.Popen(
         [*reset_command(), *argv],
         stdin=stdin,

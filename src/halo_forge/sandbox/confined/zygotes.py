@@ -10,7 +10,6 @@ import errno
 import functools
 import os
 import secrets
-import socket
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -22,9 +21,8 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Volume, Zygote
 from halo_forge.sandbox.confined import calls, mounts
 from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
-from halo_forge.sandbox.environment import PATH, environment, find_tool, input_file, max_rlimits, prlimit_command
-from halo_forge.sandbox.spawned import start_process
-from halo_forge.sandbox.zygote.host import RunningZygote
+from halo_forge.sandbox.environment import PATH, environment, find_tool, input_file
+from halo_forge.sandbox.zygote.host import RunningZygote, spawn_zygote
 from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.sandbox.zygote.view import DEVICE, READ
 
@@ -103,19 +101,10 @@ def start_zygote(
         if uid is not None:
             directory.give_to(uid)
         workdir = str(directory.workdir("job")) if volume is None else WORKDIR
-        control, zygote_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        resources.enter_context(control).setblocking(False)
-        with zygote_end:
-            argv = [str(zygote_end.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv]
-            process = start_process(
-                [*prlimit_command(max_rlimits()), *argv],
-                [zygote_end.fileno()],
-                environment(kind.start, workdir),
-                stdin=directory.lock,  # so the directory stays locked for as long as the keeper lives
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-                cwd=str(directory.start),
-            )
+        env, cwd = environment(kind.start, workdir), str(directory.start)
+        # The lock is its stdin, so the directory stays locked for as long as the keeper lives.
+        process, control = spawn_zygote(kind, prefix=(), fds=(), env=env, stdin=directory.lock, cwd=cwd)
+        resources.enter_context(control)
         writable = directory.workdir("job"), directory.shared_memory("job")
         zygote = ConfinedZygote(process, control, uid, outer_ids=None, workdir=workdir, writable=writable)
         try:

@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Any
 
 from halo_forge.errors import last_line
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import WORKDIR
-from halo_forge.sandbox.environment import memory_file
-from halo_forge.sandbox.spawned import kill_and_reap, kill_process
+from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Zygote
+from halo_forge.sandbox.environment import max_rlimits, memory_file, prlimit_command
+from halo_forge.sandbox.spawned import kill_and_reap, kill_process, start_process
 from halo_forge.sandbox.zygote.messages import GET_PROCESSES, IN_FILE, MAX_BYTES, PROCESSES, readable, receive, send
 from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_wait
 
@@ -36,6 +36,20 @@ class ZygoteFailed(Exception):
 
 class NoZygotes(ZygoteFailed):
     """Zygotes can't be started on this machine, or their forks can't be isolated."""
+
+
+def spawn_zygote(
+    kind: Zygote, prefix: Sequence[str], fds: Sequence[int], env: dict[str, str], stdin: int, cwd: str | None = None
+) -> tuple[subprocess.Popen[bytes], socket.socket]:
+    """Start a zygote behind the command `prefix`, which inherits `fds`. Returns its process and its control socket."""
+    control, zygote_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    with zygote_end, contextlib.ExitStack() as on_failure:
+        on_failure.enter_context(control).setblocking(False)
+        start = [str(zygote_end.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv]
+        argv = [*prefix, *prlimit_command(max_rlimits()), *start]
+        process = start_process(argv, [*fds, zygote_end.fileno()], env, (stdin, subprocess.PIPE, subprocess.PIPE), cwd)
+        on_failure.pop_all()
+    return process, control
 
 
 @dataclass(slots=True)
