@@ -22,7 +22,6 @@ import contextlib
 import errno
 import functools
 import hashlib
-import json
 import logging
 import os
 import signal
@@ -47,7 +46,7 @@ from halo_forge.sandbox.environment import (
     speedups_enabled,
 )
 from halo_forge.sandbox.seccomp import filter_program
-from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper
+from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, status_number
 from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed, spawn_zygote
 from halo_forge.sandbox.zygote.job import ForkedProcess, ZygotePool
@@ -139,15 +138,10 @@ class BubblewrapSandbox:
             # bwrap's own environment has only the marker by which `Guard` finds it, so /proc/1/environ leaks nothing.
             status_output = OutputStream(status_fd, _MAX_STATUS_BYTES)
             bwrap = SpawnedProcess(
-                argv,
-                fds.inherited,
-                {MARK: self._guard.mark},
-                niceness=command.niceness,
-                status_output=status_output,
-                parse_root=lambda output: _status_number("child-pid", output),
+                argv, fds.inherited, {MARK: self._guard.mark}, niceness=command.niceness, status_output=status_output
             )
             execution = supervise(bwrap, command, self._cancel, uid, gauge)
-            exit_code = _status_number("exit-code", status_output.content)
+            exit_code = status_number("exit-code", status_output.content)
             if execution.killed_by is None and exit_code is None:
                 message = last_line(execution.stdout if command.merge_stderr else execution.stderr)
                 raise JudgeError(f"the sandbox failed: {message or f'bwrap ended with {bwrap.status}'}")
@@ -306,13 +300,3 @@ def bwrap_version(program: Path) -> str:
     except (OSError, subprocess.SubprocessError):
         return "bubblewrap (does not run)"
     return process_result.stdout.strip()
-
-
-def _status_number(key: str, status_output: bytes) -> int | None:
-    """A number from bwrap's ``--json-status-fd``, which has lines such as ``{"exit-code": 0}``."""
-    for line in status_output.splitlines():
-        with contextlib.suppress(ValueError):
-            record = json.loads(line)
-            if isinstance(record, dict) and isinstance(number := record.get(key), int):
-                return number
-    return None

@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import fcntl
 import functools
+import json
 import os
 import re
 import resource
@@ -18,7 +19,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -46,10 +47,8 @@ class SpawnedProcess:
     Attributes:
         pass_fds: file descriptors that it inherits, under the same numbers.
         niceness: see `Command`.
-        status_output: a further stream to read, such as bwrap's ``--json-status-fd``. The caller closes it.
-        parse_root: finds the root of the measured tree in the status output received so far, if that is not the spawned
-            process itself (but bwrap's child). It must be a descendant that this process may reap (see
-            `become_subreaper`).
+        status_output: bwrap's ``--json-status-fd``, which the caller closes. It names bwrap's child, which is then the
+            root of the measured tree, and which this process may reap (see `become_subreaper`).
         status: exit code of the spawned process, or minus the signal, once it was reaped.
         root_reaped: whether the root ended before its parent, which reaped it.
         root: the root of the process tree inside the sandbox, once it is known.
@@ -63,7 +62,6 @@ class SpawnedProcess:
     cwd: str | None = None
     niceness: int = 0
     status_output: OutputStream | None = None
-    parse_root: Callable[[bytes], int | None] = lambda _: None
     status: int = field(default=0, init=False)
     root_reaped: bool = field(default=False, init=False)
     root: int | None = field(default=None, init=False)
@@ -99,7 +97,7 @@ class SpawnedProcess:
         """Look for the root process in `status_output`. Called whenever that has new content."""
         if self.root is not None or self.status_output is None:
             return
-        self.root = self.parse_root(self.status_output.content)
+        self.root = status_number("child-pid", self.status_output.content)
         if self.root is None:
             return
         try:
@@ -135,6 +133,16 @@ class SpawnedProcess:
         # the spawned process is not used, because it includes the memory of this process at the time of the fork.
         cpu_s = max(rusage.ru_utime + rusage.ru_stime if rusage else 0.0 for rusage in (root_usage, spawned_usage))
         return cpu_s, None if root_usage is None else root_usage.ru_maxrss / 1024
+
+
+def status_number(key: str, status_output: bytes) -> int | None:
+    """A number from bwrap's ``--json-status-fd``, which has lines such as ``{"exit-code": 0}``."""
+    for line in status_output.splitlines():
+        with contextlib.suppress(ValueError):
+            record = json.loads(line)
+            if isinstance(record, dict) and isinstance(number := record.get(key), int):
+                return number
+    return None
 
 
 class Guard:
