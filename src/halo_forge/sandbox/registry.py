@@ -26,6 +26,7 @@ from typing import TypeVar
 
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import JudgeError, SandboxError, Shortage
+from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import (
     AUTO,
     SANDBOX_NAMES,
@@ -68,10 +69,7 @@ def sandbox_advice() -> list[str]:
     """Instructions for a machine on which the strict sandbox does not work, as lines, most likely cause first."""
 
     def setting(name: str) -> str:
-        try:
-            return Path("/proc/sys", name).read_text().strip()
-        except OSError:
-            return ""
+        return proc.read_file(f"/proc/sys/{name}").decode().strip()
 
     steps = []
     if setting("kernel/apparmor_restrict_unprivileged_userns") == "1":

@@ -14,7 +14,6 @@ import os
 import re
 import resource
 import secrets
-import select
 import signal
 import subprocess
 import sys
@@ -26,6 +25,7 @@ from pathlib import Path
 from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox import proc, reset
 from halo_forge.sandbox.environment import find_tool
+from halo_forge.sandbox.zygote.messages import readable
 from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_send_signal
 
 MARK = "HALO_FORGE_JOB"
@@ -278,9 +278,7 @@ def _own_children() -> dict[int, proc.Stat]:
 
 
 def _await_end(pidfd: int) -> None:
-    poller = select.poll()
-    poller.register(pidfd, select.POLLIN)
-    if not poller.poll(_KILL_TIMEOUT_S * 1000):
+    if not readable(pidfd, _KILL_TIMEOUT_S):
         raise JudgeError(f"a killed process did not end within {_KILL_TIMEOUT_S:.0f} s")
 
 
@@ -356,6 +354,5 @@ def reset_command() -> tuple[str, ...]:
 
 @functools.cache
 def _has_personality() -> bool:
-    with contextlib.suppress(OSError):  # if it is unknown, it is almost certainly the default
-        return int(Path("/proc/self/personality").read_text(), 16) != 0
-    return False
+    personality = proc.read_file("/proc/self/personality") or b"0"  # if unknown, it is almost certainly the default
+    return int(personality, 16) != 0
