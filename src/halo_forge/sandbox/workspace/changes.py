@@ -11,12 +11,11 @@ import os
 import stat
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from io import BufferedReader
 from pathlib import Path
-from typing import BinaryIO, NamedTuple
+from typing import NamedTuple
 
 from halo_forge.sandbox.workspace.files import walk
-
-_CHUNK_BYTES = 65536
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,11 +85,8 @@ class Snapshot:
     def _digest(self, path: str, status: os.stat_result) -> bytes:
         if stat.S_ISLNK(status.st_mode):
             return os.fsencode(os.readlink(self._tree / path))
-        digest = hashlib.sha256()
         with self._open(path, status) as file:
-            while chunk := file.read(_CHUNK_BYTES):
-                digest.update(chunk)
-        return digest.digest()
+            return hashlib.file_digest(file, "sha256").digest()
 
     def _read(self, path: str, status: os.stat_result) -> File:
         if stat.S_ISLNK(status.st_mode):
@@ -98,7 +94,7 @@ class Snapshot:
         with self._open(path, status) as file:
             return File(file.read(), executable=bool(status.st_mode & stat.S_IXUSR))
 
-    def _open(self, path: str, status: os.stat_result) -> BinaryIO:
+    def _open(self, path: str, status: os.stat_result) -> BufferedReader:
         real_path = f"{self._tree}/{path}"
         if status.st_mode & stat.S_IRUSR:
             return open(real_path, "rb")
