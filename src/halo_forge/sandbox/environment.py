@@ -32,7 +32,6 @@ MEBIBYTE = 1024 * 1024
 _MAX_OPEN_FILES = 256  # the limit for a sandboxed program
 _MAX_HOST_OPEN_FILES = 65_536  # capped, as some programs close every descriptor up to the soft limit
 _CPU_BACKSTOP_FACTOR = 1.5  # the kernel counts CPU time in ticks, which overstate it on a busy machine
-_CHUNK_BYTES = 65536
 _SIGNAL_EXIT_CODES = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 _RESOURCES = ("as", "core", "cpu", "data", "fsize", "memlock", "nofile", "nproc", "stack")
 RLIMITS = {name: int(getattr(resource, f"RLIMIT_{name.upper()}")) for name in _RESOURCES}
@@ -104,11 +103,10 @@ class Descriptors:
         """The bytes that the command wrote to its result descriptor, up to its file size limit."""
         if (fd := self._placeholders.get(RESULT_FD)) is None:
             return b""
-        content = os.pread(fd, _CHUNK_BYTES, 0)
-        if len(content) == _CHUNK_BYTES:  # few results are this large
-            size = min(os.fstat(fd).st_size, self._command.limits.file_mb * MEBIBYTE)
-            while len(content) < size and (chunk := os.pread(fd, size - len(content), len(content))):
-                content += chunk
+        size = min(os.fstat(fd).st_size, self._command.limits.file_mb * MEBIBYTE)
+        content = b""
+        while len(content) < size and (chunk := os.pread(fd, size - len(content), len(content))):
+            content += chunk
         return content
 
 
