@@ -210,21 +210,9 @@ class Workspace:
         cwd = None if cwd is None else arguments.path_name("cwd", cwd)
         if "\0" in command:  # a model can write this, so it is not the caller's mistake
             return _rejected_execution(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
-        all_env = self._env | self._secrets | arguments.variables(env)
-        variables = {name: self._real_paths.to_real(value) for name, value in all_env.items()}
-        argv, payload = _bash_command(self._real_paths.to_real(command), cwd and self._real_paths.to_real(cwd))
         limits = replace(self._limits, wall_limit_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
-        job = Command(
-            argv,
-            limits,
-            stdin=_encoded(stdin),
-            payload=payload,
-            read_only=self._read_only,
-            hidden=self._hidden,
-            env=variables,
-            merge_stderr=merge_stderr,
-        )
-        return self._execute(job)
+        job = self._bash_job(command, cwd, self._env | self._secrets | arguments.variables(env), limits)
+        return self._execute(replace(job, stdin=_encoded(stdin), merge_stderr=merge_stderr))
 
     def run_until(
         self, command: str, until: Callable[[], bool], *, read_only: Sequence[Path], memory_mb: int, processes: int
@@ -246,12 +234,15 @@ class Workspace:
         # The workspace's own mounts come last, because a later mount can cover an earlier one.
         added_mounts = [path for path in dict.fromkeys(read_only) if path not in self._read_only]
         mounts = (*added_mounts, *self._read_only)
-        variables = {name: self._real_paths.to_real(value) for name, value in self._env.items()}
-        argv, payload = _bash_command(self._real_paths.to_real(command), cwd=None)
-        job = Command(
-            argv, limits, payload=payload, read_only=mounts, hidden=self._hidden, env=variables, merge_stderr=True
-        )
-        return self._execute(job, until)
+        job = self._bash_job(command, cwd=None, env=self._env, limits=limits)
+        return self._execute(replace(job, read_only=mounts, merge_stderr=True), until)
+
+    def _bash_job(self, command: str, cwd: str | None, env: Mapping[str, str], limits: ResourceLimits) -> Command:
+        variables = {name: self._real_paths.to_real(value) for name, value in env.items()}
+        argv, payload = _bash_command(self._real_paths.to_real(command))
+        if cwd:
+            argv = (_BASH, "-c", f'cd -- {shlex.quote(self._real_paths.to_real(cwd))} && exec "$@"', "bash", *argv)
+        return Command(argv, limits, payload=payload, read_only=self._read_only, hidden=self._hidden, env=variables)
 
     def _execute(self, job: Command, until: Callable[[], bool] | None = None) -> Execution:
         with self._exclusive():
@@ -398,16 +389,12 @@ def _resolve_sandbox(sandbox: Sandbox | str, stack: contextlib.ExitStack) -> San
     )
 
 
-def _bash_command(command: str, cwd: str | None) -> tuple[tuple[str, ...], bytes | None]:
+def _bash_command(command: str) -> tuple[tuple[str, ...], bytes | None]:
     """The arguments that run `command`, and the payload that holds it if it is too long for an argument."""
     text = _encoded(command)
     if len(text) > _MAX_ARGUMENT_BYTES:
-        return _in_directory(cwd, (_BASH, "-c", _RUN_PAYLOAD, "bash", PAYLOAD_FD)), text
-    return _in_directory(cwd, (_BASH, "-c", "--", os.fsdecode(text), "bash")), None
-
-
-def _in_directory(cwd: str | None, argv: tuple[str, ...]) -> tuple[str, ...]:
-    return (_BASH, "-c", f'cd -- {shlex.quote(cwd)} && exec "$@"', "bash", *argv) if cwd else argv
+        return (_BASH, "-c", _RUN_PAYLOAD, "bash", PAYLOAD_FD), text
+    return (_BASH, "-c", "--", os.fsdecode(text), "bash"), None
 
 
 def _rejected_execution(message: bytes, merge_stderr: bool) -> Execution:
