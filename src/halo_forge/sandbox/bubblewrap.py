@@ -41,6 +41,7 @@ from halo_forge.sandbox.environment import (
     find_tool,
     input_file,
     judge_errors,
+    pipe,
     prlimit_command,
     rlimits,
     speedups_enabled,
@@ -133,7 +134,8 @@ class BubblewrapSandbox:
         with contextlib.ExitStack() as stack:
             with judge_errors():
                 fds = Descriptors(command, stack)
-                status_fd, write_status_fd = fds.pipe()
+                status_fd, write_status_fd = pipe(stack, stack)
+                fds.inherited.append(write_status_fd)
                 argv = list(self._argv(command, fds, uid, write_status_fd, volume))
             # bwrap's own environment has only the marker by which `Guard` finds it, so /proc/1/environ leaks nothing.
             status_output = OutputStream(status_fd, _MAX_STATUS_BYTES)

@@ -85,12 +85,6 @@ class Descriptors:
         self.inherited.append(fd)
         return fd
 
-    def pipe(self) -> tuple[int, int]:
-        """The reading and the writing end of a new pipe; the child inherits the latter."""
-        reader, writer = pipe(self._stack, self._stack)
-        self.inherited.append(writer)
-        return reader, writer
-
     def completed(self, execution: Execution, exit_code: int | None) -> Execution:
         """A copy of `execution` with the exit code, the signal if that code stands for one, and the command's result.
 

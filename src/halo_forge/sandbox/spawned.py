@@ -267,14 +267,10 @@ def reap_zombies() -> None:
     Neither are orphans whose session leader is a child that is still supervised.
     """
     with _REAPING_LOCK:
-        own_children = _own_children()
+        own_children = {pid: stat for pid in proc.children(os.getpid()) if (stat := proc.stat(pid)) is not None}
         for pid, stat in own_children.items():
             if stat.state == "Z" and stat.session not in (os.getsid(0), *own_children):
                 _reap(pid)
-
-
-def _own_children() -> dict[int, proc.Stat]:
-    return {pid: stat for pid in proc.children(os.getpid()) if (stat := proc.stat(pid)) is not None}
 
 
 def _await_end(pidfd: int) -> None:

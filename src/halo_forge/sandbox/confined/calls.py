@@ -176,13 +176,9 @@ def filter_program(machine: str | None = None, token: int = 0) -> bytes:
         labels |= dict.fromkeys(_call_numbers(_MONITORED_IN_WORKSPACES, machine).values(), "monitored")
         labels |= {monitored_calls(machine)[name]: "restarted" for name in _RESTARTED_CALLS}
         blocks = one_of("restarted", argument(5), (token,), then="allowed", otherwise="monitored") | blocks
-    return seccomp.extended_program(_machine(machine), labels, blocks, _FIRST_UNKNOWN_CALL)
-
-
-def _machine(machine: str | None) -> str:
-    return platform.machine() if machine is None else machine
+    return seccomp.extended_program(machine or platform.machine(), labels, blocks, _FIRST_UNKNOWN_CALL)
 
 
 def _call_numbers(calls: _Calls, machine: str | None) -> dict[str, int]:
-    column = _MACHINES.index(_machine(machine))
+    column = _MACHINES.index(machine or platform.machine())
     return {name: number for name, numbers in calls.items() if (number := numbers[column]) is not None}
