@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import resource
 import signal
 import subprocess
 import sys
@@ -287,6 +288,18 @@ def test_a_command_that_no_fork_can_run_leaves_the_forks_to_others(caplog: pytes
         assert both.sandbox.run(command).exit_code == 0
         assert both.zygotes()
     assert not caplog.messages
+
+
+def test_a_zygote_that_lacks_descriptors_to_start_is_a_judge_error(both: Both) -> None:
+    command = in_a_fork(started_afresh(both))
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
+    try:
+        with pytest.raises(JudgeError, match="the sandbox failed: Too many open files"):
+            both.sandbox.run(command)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    assert both.sandbox.run(command).exit_code == 0
 
 
 def test_nothing_is_left_when_the_sandbox_is_closed() -> None:

@@ -195,7 +195,7 @@ class BubblewrapSandbox:
 
     def _start_zygote(self, kind: Zygote) -> RunningZygote:
         """Start a zygote in a sandbox that lets it create namespaces. Code of a sample never runs directly in it."""
-        with contextlib.ExitStack() as stack:
+        with judge_errors(), contextlib.ExitStack() as stack:
             uids = stack.enter_context(contextlib.ExitStack())
             uid = uids.enter_context(self._uid_slots.uid()) if self._uid_slots else None
             fds = Descriptors(kind.start, stack)
