@@ -22,11 +22,9 @@ import contextlib
 import errno
 import functools
 import hashlib
-import json
 import logging
 import os
 import signal
-import socket
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -34,7 +32,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
+from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.bubblewrap_mounts import mount_arguments
 from halo_forge.sandbox.environment import (
     Descriptors,
@@ -42,15 +40,16 @@ from halo_forge.sandbox.environment import (
     environment,
     find_tool,
     input_file,
-    max_rlimits,
+    judge_errors,
+    pipe,
     prlimit_command,
     rlimits,
     speedups_enabled,
 )
 from halo_forge.sandbox.seccomp import filter_program
-from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, start_process
+from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, status_number
 from halo_forge.sandbox.supervise import Gauge, supervise
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed
+from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed, spawn_zygote
 from halo_forge.sandbox.zygote.job import ForkedProcess, ZygotePool
 from halo_forge.sandbox.zygote.process_calls import HOST_NAME
 from halo_forge.types import Execution
@@ -125,36 +124,26 @@ class BubblewrapSandbox:
     @contextlib.contextmanager
     def _reserved_uid(self) -> Iterator[int | None]:
         with contextlib.ExitStack() as stack:
-            try:
+            with judge_errors():
                 uid = stack.enter_context(self._uid_slots.uid()) if self._uid_slots else None
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             yield uid
 
     def _run_fresh(
         self, command: Command, gauge: Gauge | None, *, uid: int | None, volume: Volume | None = None
     ) -> Execution:
         with contextlib.ExitStack() as stack:
-            try:
+            with judge_errors():
                 fds = Descriptors(command, stack)
-                status_fd, write_status_fd = fds.pipe()
+                status_fd, write_status_fd = pipe(stack, stack)
+                fds.inherited.append(write_status_fd)
                 argv = list(self._argv(command, fds, uid, write_status_fd, volume))
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             # bwrap's own environment has only the marker by which `Guard` finds it, so /proc/1/environ leaks nothing.
             status_output = OutputStream(status_fd, _MAX_STATUS_BYTES)
             bwrap = SpawnedProcess(
-                argv,
-                fds.inherited,
-                {MARK: self._guard.mark},
-                niceness=command.niceness,
-                status_output=status_output,
-                parse_root=lambda output: _status_number("child-pid", output),
+                argv, fds.inherited, {MARK: self._guard.mark}, niceness=command.niceness, status_output=status_output
             )
-            execution = supervise(
-                bwrap, command.limits, command.input, self._cancel, uid, gauge, merge_stderr=command.merge_stderr
-            )
-            exit_code = _status_number("exit-code", status_output.content)
+            execution = supervise(bwrap, command, self._cancel, uid, gauge)
+            exit_code = status_number("exit-code", status_output.content)
             if execution.killed_by is None and exit_code is None:
                 message = last_line(execution.stdout if command.merge_stderr else execution.stderr)
                 raise JudgeError(f"the sandbox failed: {message or f'bwrap ended with {bwrap.status}'}")
@@ -187,14 +176,10 @@ class BubblewrapSandbox:
 
     def _run_forked(self, command: Command, kind: Zygote) -> Execution:
         with self._zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
-            try:
+            with judge_errors():
                 fds = Descriptors(command, stack)
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ForkedProcess(zygote, command, kind, fds)
-            execution = supervise(
-                fork, command.limits, command.input, self._cancel, zygote.uid, merge_stderr=command.merge_stderr
-            )
+            execution = supervise(fork, command, self._cancel, zygote.uid)
             if not zygote.can_isolate:
                 # If isolation has worked before, the cause is this command or a temporary shortage, so other commands
                 # may still use zygotes.
@@ -210,31 +195,15 @@ class BubblewrapSandbox:
 
     def _start_zygote(self, kind: Zygote) -> RunningZygote:
         """Start a zygote in a sandbox that lets it create namespaces. Code of a sample never runs directly in it."""
-        control, zygote_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        control.setblocking(False)
-        with contextlib.ExitStack() as stack:
-            stack.enter_context(zygote_control)
+        with judge_errors(), contextlib.ExitStack() as stack:
             uids = stack.enter_context(contextlib.ExitStack())
             uid = uids.enter_context(self._uid_slots.uid()) if self._uid_slots else None
             fds = Descriptors(kind.start, stack)
-            fds.inherited.append(zygote_control.fileno())
             argv = [*self._bwrap_arguments(kind.start, fds, uid, trusted=True)]
             for name, directory in kind.own_mounts.items():
                 argv += ["--ro-bind", str(directory), f"{WORKDIR}/{name}"]
-            argv += ["--", *prlimit_command(max_rlimits())]
-            argv += [
-                str(zygote_control.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv
-            ]
             stdin = input_file(b"", stack)  # Python notes at its start whether standard input can seek
-            process = start_process(
-                argv,
-                fds.inherited,
-                {MARK: self._guard.mark},
-                stdin=stdin,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-            )
-            zygote_control.close()
+            process, control = spawn_zygote(kind, [*argv, "--"], fds.inherited, {MARK: self._guard.mark}, stdin)
             outer_ids = None if self._as_root else (os.getuid(), os.getgid())
             zygote = RunningZygote(process, control, uid, outer_ids)
             try:
@@ -333,13 +302,3 @@ def bwrap_version(program: Path) -> str:
     except (OSError, subprocess.SubprocessError):
         return "bubblewrap (does not run)"
     return process_result.stdout.strip()
-
-
-def _status_number(key: str, status_output: bytes) -> int | None:
-    """A number from bwrap's ``--json-status-fd``, which has lines such as ``{"exit-code": 0}``."""
-    for line in status_output.splitlines():
-        with contextlib.suppress(ValueError):
-            record = json.loads(line)
-            if isinstance(record, dict) and isinstance(number := record.get(key), int):
-                return number
-    return None

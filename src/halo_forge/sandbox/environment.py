@@ -32,7 +32,6 @@ MEBIBYTE = 1024 * 1024
 _MAX_OPEN_FILES = 256  # the limit for a sandboxed program
 _MAX_HOST_OPEN_FILES = 65_536  # capped, as some programs close every descriptor up to the soft limit
 _CPU_BACKSTOP_FACTOR = 1.5  # the kernel counts CPU time in ticks, which overstate it on a busy machine
-_CHUNK_BYTES = 65536
 _SIGNAL_EXIT_CODES = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 _RESOURCES = ("as", "core", "cpu", "data", "fsize", "memlock", "nofile", "nproc", "stack")
 RLIMITS = {name: int(getattr(resource, f"RLIMIT_{name.upper()}")) for name in _RESOURCES}
@@ -42,6 +41,15 @@ RLIMITS["msgqueue"] = 12  # linux/resource.h; not in the resource module
 def environment(command: Command, workdir: str = WORKDIR) -> dict[str, str]:
     """The complete environment of `command` in a sandbox. Nothing is inherited from halo-forge."""
     return {"PATH": PATH, "PWD": workdir, "HOME": workdir, "TMPDIR": workdir, "LC_ALL": "C.UTF-8", **command.env}
+
+
+@contextlib.contextmanager
+def judge_errors(what: str = "the sandbox failed") -> Iterator[None]:
+    """Turn an `OSError` into a `JudgeError` whose message starts with `what`."""
+    try:
+        yield
+    except OSError as error:
+        raise JudgeError(f"{what}: {error.strerror}") from error
 
 
 class Descriptors:
@@ -77,12 +85,6 @@ class Descriptors:
         self.inherited.append(fd)
         return fd
 
-    def pipe(self) -> tuple[int, int]:
-        """The reading and the writing end of a new pipe; the child inherits the latter."""
-        reader, writer = pipe(self._stack, self._stack)
-        self.inherited.append(writer)
-        return reader, writer
-
     def completed(self, execution: Execution, exit_code: int | None) -> Execution:
         """A copy of `execution` with the exit code, the signal if that code stands for one, and the command's result.
 
@@ -95,11 +97,10 @@ class Descriptors:
         """The bytes that the command wrote to its result descriptor, up to its file size limit."""
         if (fd := self._placeholders.get(RESULT_FD)) is None:
             return b""
-        content = os.pread(fd, _CHUNK_BYTES, 0)
-        if len(content) == _CHUNK_BYTES:  # few results are this large
-            size = min(os.fstat(fd).st_size, self._command.limits.file_mb * MEBIBYTE)
-            while len(content) < size and (chunk := os.pread(fd, size - len(content), len(content))):
-                content += chunk
+        size = min(os.fstat(fd).st_size, self._command.limits.file_mb * MEBIBYTE)
+        content = b""
+        while len(content) < size and (chunk := os.pread(fd, size - len(content), len(content))):
+            content += chunk
         return content
 
 

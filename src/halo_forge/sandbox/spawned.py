@@ -9,22 +9,23 @@ import contextlib
 import ctypes
 import fcntl
 import functools
+import json
 import os
 import re
 import resource
 import secrets
-import select
 import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox import proc, reset
 from halo_forge.sandbox.environment import find_tool
+from halo_forge.sandbox.zygote.messages import readable
 from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_send_signal
 
 MARK = "HALO_FORGE_JOB"
@@ -46,10 +47,8 @@ class SpawnedProcess:
     Attributes:
         pass_fds: file descriptors that it inherits, under the same numbers.
         niceness: see `Command`.
-        status_output: a further stream to read, such as bwrap's ``--json-status-fd``. The caller closes it.
-        parse_root: finds the root of the measured tree in the status output received so far, if that is not the spawned
-            process itself (but bwrap's child). It must be a descendant that this process may reap (see
-            `become_subreaper`).
+        status_output: bwrap's ``--json-status-fd``, which the caller closes. It names bwrap's child, which is then the
+            root of the measured tree, and which this process may reap (see `become_subreaper`).
         status: exit code of the spawned process, or minus the signal, once it was reaped.
         root_reaped: whether the root ended before its parent, which reaped it.
         root: the root of the process tree inside the sandbox, once it is known.
@@ -63,7 +62,6 @@ class SpawnedProcess:
     cwd: str | None = None
     niceness: int = 0
     status_output: OutputStream | None = None
-    parse_root: Callable[[bytes], int | None] = lambda _: None
     status: int = field(default=0, init=False)
     root_reaped: bool = field(default=False, init=False)
     root: int | None = field(default=None, init=False)
@@ -78,12 +76,9 @@ class SpawnedProcess:
 
     def start(self, streams: Sequence[int], stack: contextlib.ExitStack) -> None:
         """Start the process with stdin, stdout and stderr, or raise OSError. `stack` is closed after the run."""
-        stdin, stdout, stderr = streams
         niceness_increment = self.niceness - os.getpriority(os.PRIO_PROCESS, 0)
         nice = (find_tool("nice"), "-n", str(niceness_increment)) if niceness_increment > 0 else ()
-        self._process = start_process(
-            [*nice, *self.argv], self.pass_fds, self.env, stdin=stdin, stdout=stdout, stderr=stderr, cwd=self.cwd
-        )
+        self._process = start_process([*nice, *self.argv], self.pass_fds, self.env, streams, self.cwd)
         stack.callback(kill_and_reap, self._process)
         self._stack = stack
         self.fd = self._pidfd(self._process.pid)
@@ -102,7 +97,7 @@ class SpawnedProcess:
         """Look for the root process in `status_output`. Called whenever that has new content."""
         if self.root is not None or self.status_output is None:
             return
-        self.root = self.parse_root(self.status_output.content)
+        self.root = status_number("child-pid", self.status_output.content)
         if self.root is None:
             return
         try:
@@ -138,6 +133,16 @@ class SpawnedProcess:
         # the spawned process is not used, because it includes the memory of this process at the time of the fork.
         cpu_s = max(rusage.ru_utime + rusage.ru_stime if rusage else 0.0 for rusage in (root_usage, spawned_usage))
         return cpu_s, None if root_usage is None else root_usage.ru_maxrss / 1024
+
+
+def status_number(key: str, status_output: bytes) -> int | None:
+    """A number from bwrap's ``--json-status-fd``, which has lines such as ``{"exit-code": 0}``."""
+    for line in status_output.splitlines():
+        with contextlib.suppress(ValueError):
+            record = json.loads(line)
+            if isinstance(record, dict) and isinstance(number := record.get(key), int):
+                return number
+    return None
 
 
 class Guard:
@@ -185,16 +190,10 @@ class Guard:
 
 
 def start_process(
-    argv: Sequence[str],
-    pass_fds: Sequence[int],
-    env: dict[str, str],
-    *,
-    stdin: int,
-    stdout: int,
-    stderr: int,
-    cwd: str | None = None,
+    argv: Sequence[str], pass_fds: Sequence[int], env: dict[str, str], streams: Sequence[int], cwd: str | None
 ) -> subprocess.Popen[bytes]:
     """Start a process in its own session, with default signal handling, umask and personality."""
+    stdin, stdout, stderr = streams
     return subprocess.Popen(
         [*reset_command(), *argv],
         stdin=stdin,
@@ -268,20 +267,14 @@ def reap_zombies() -> None:
     Neither are orphans whose session leader is a child that is still supervised.
     """
     with _REAPING_LOCK:
-        own_children = _own_children()
+        own_children = {pid: stat for pid in proc.children(os.getpid()) if (stat := proc.stat(pid)) is not None}
         for pid, stat in own_children.items():
             if stat.state == "Z" and stat.session not in (os.getsid(0), *own_children):
                 _reap(pid)
 
 
-def _own_children() -> dict[int, proc.Stat]:
-    return {pid: stat for pid in proc.children(os.getpid()) if (stat := proc.stat(pid)) is not None}
-
-
 def _await_end(pidfd: int) -> None:
-    poller = select.poll()
-    poller.register(pidfd, select.POLLIN)
-    if not poller.poll(_KILL_TIMEOUT_S * 1000):
+    if not readable(pidfd, _KILL_TIMEOUT_S):
         raise JudgeError(f"a killed process did not end within {_KILL_TIMEOUT_S:.0f} s")
 
 
@@ -357,6 +350,5 @@ def reset_command() -> tuple[str, ...]:
 
 @functools.cache
 def _has_personality() -> bool:
-    with contextlib.suppress(OSError):  # if it is unknown, it is almost certainly the default
-        return int(Path("/proc/self/personality").read_text(), 16) != 0
-    return False
+    personality = proc.read_file("/proc/self/personality") or b"0"  # if unknown, it is almost certainly the default
+    return int(personality, 16) != 0

@@ -24,6 +24,7 @@ from halo_forge.sandbox.environment import (
     Descriptors,
     UidSlots,
     find_tool,
+    judge_errors,
     speedups_enabled,
 )
 from halo_forge.sandbox.spawned import become_subreaper
@@ -99,20 +100,16 @@ class ConfinedSandbox:
     def _run_forked(self, command: Command, kind: Zygote) -> Execution:
         with self._zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
             assert isinstance(zygote, ConfinedZygote)
-            try:
+            with judge_errors():
                 fds = Descriptors(command, stack)
                 if command.archive is not None and speedups_enabled():
                     files = dict(command.files)
                     unpack(files.pop(command.archive), zygote.workdir, zygote.uid)
                     command = replace(command, files=files)
-            except OSError as error:
-                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ConfinedProcess(zygote, command, kind, fds)
             files_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
             gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + files_bytes, zygote.uid)
-            execution = supervise(
-                fork, command.limits, command.input, self._cancel, zygote.uid, gauge, merge_stderr=command.merge_stderr
-            )
+            execution = supervise(fork, command, self._cancel, zygote.uid, gauge)
             if not zygote.can_isolate:
                 raise ZygoteFailed(last_line(execution.stderr) or "a fork can't be isolated")
             # Hide the real working directory, so that messages are the same in every run and in both sandboxes.
@@ -136,15 +133,7 @@ class ConfinedSandbox:
             with zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
                 fds = Descriptors(command, stack)
                 fork = ConfinedProcess(zygote, command, kind, fds)
-                execution = supervise(
-                    fork,
-                    command.limits,
-                    command.input,
-                    self._cancel,
-                    zygote.uid,
-                    gauge,
-                    merge_stderr=command.merge_stderr,
-                )
+                execution = supervise(fork, command, self._cancel, zygote.uid, gauge)
                 if not zygote.can_isolate:
                     raise ZygoteFailed(last_line(execution.stderr or execution.stdout) or "a fork can't be isolated")
                 return fds.completed(execution, fork.exit_code(execution))
