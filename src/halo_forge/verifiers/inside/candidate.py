@@ -9,15 +9,12 @@ from __future__ import annotations
 import builtins
 import sys
 from types import FunctionType, ModuleType
+from typing import Any, NoReturn
 
 from .copies import Copies
 from .exceptions import MAX_DETAIL_CHARS, class_names, describe
 from .peer import Peer, exit_process
 from .source import PREAMBLE_FILE, UNPARSABLE, compile_solution
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from typing import Any, NoReturn
 
 _BUILTIN_NAMESPACE = builtins.__dict__
 

@@ -10,15 +10,12 @@ Limits: a change that is made between two calls is seen only once the object is 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from types import MemberDescriptorType
+from typing import Any
 
 from .exceptions import is_data_name
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
-    from typing import Any
 
 
 class Copies:

@@ -9,11 +9,8 @@ from __future__ import annotations
 
 import builtins
 import sys
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-    from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any
 
 MAX_DETAIL_CHARS = 2000
 ORIGINAL = "the exception of the other process"  # this and `_MESSAGE` are `__dict__` keys that no attribute can have

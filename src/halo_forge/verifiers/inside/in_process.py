@@ -18,23 +18,19 @@ import sys
 
 # What `importlib.machinery` and `importlib.util` offer; importing those takes longer than most suites.
 from _frozen_importlib_external import SourceFileLoader, spec_from_file_location
-from types import ModuleType
+from types import CodeType, FrameType, ModuleType
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from .judging import load_suite, read_payload
 from .names import SOLUTION_MODULE
 from .peer import OtherSideGone, exit_process
 from .record import FILE, Record, frames_of, solution_failure
 from .source import SOLUTION_FILE, UNPARSABLE, compile_solution, encode_prelude
-from .suite import CHECK, FIXTURES, AssertionSuite
+from .suite import CHECK, FIXTURES, AssertionSuite, Suite
 from .tools import Tools
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
-    from types import CodeType, FrameType
-    from typing import Any, NoReturn
-
-    from .suite import Suite
 
 _WORKING_DIRECTORY = "work"  # tests may expect an empty working directory, or remove it
 _TESTS_MODULE = "test_solution"

@@ -23,6 +23,7 @@ import json
 import os
 import sys
 import time
+from typing import TYPE_CHECKING, Any
 
 from .candidate import Candidate, run
 from .exceptions import rebuild
@@ -33,10 +34,7 @@ from .source import encode_prelude
 from .tester import SolutionProxies, Tester
 from .tools import Tools
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
-    from typing import Any
-
     from .suite import Suite
 
 _POLL_INTERVAL_S = 0.001

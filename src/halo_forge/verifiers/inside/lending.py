@@ -7,9 +7,7 @@ too (``gi_frame``, ``f_globals``), so they are accessible only on the classes li
 
 from __future__ import annotations
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from typing import Any
+from typing import Any
 
 TESTS_MODULE = "tests"  # the suite's module name, also in ``__module__`` of its classes
 _READABLE_DUNDERS = frozenset({"__name__", "__qualname__", "__doc__"})

@@ -7,11 +7,11 @@ free names are ``add`` and ``LIMIT``.
 from __future__ import annotations
 
 import builtins
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     import ast
-    from collections.abc import Iterable, Iterator
 
 SOLUTION_MODULE = "solution"
 # Libraries that tests use without importing them, because the tests were written to be appended to an answer. The list

@@ -7,13 +7,10 @@ sure to know the project's syntax.
 from __future__ import annotations
 
 import ast
+from collections.abc import Iterator
+from typing import Any
 
 from .names import does_nothing
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from typing import Any
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 _MAX_SUMMARY_CHARS = 300

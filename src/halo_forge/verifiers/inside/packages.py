@@ -7,13 +7,10 @@ solution's reach.
 from __future__ import annotations
 
 import marshal
+from collections.abc import Sequence
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from types import ModuleType
+from types import ModuleType
 
 _VIRTUAL_DIRECTORY = "/packages"  # the directory in the modules' file names; it does not exist
 

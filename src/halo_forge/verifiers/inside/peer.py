@@ -16,17 +16,14 @@ import json
 import sys
 import types
 from _thread import RLock  # the threading module would do extra work in every fork
+from collections.abc import Callable
 from os import _exit, read, write  # imported by name to save work in forks; see `zygote.isolation`
+from typing import Any, NoReturn
 
 from .copies import Copies
 from .exceptions import describe, library_class, rebuild
 from .remote import OPERATIONS, Remote, number_of
 from .wire import IMMUTABLE, decode, encode, is_plain
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any, NoReturn
 
 MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 _READ_BYTES, _SIZE_BYTES = 65536, 4

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 from json import dumps
+from typing import TYPE_CHECKING, Any
 
 from .exceptions import MAX_DETAIL_CHARS
 from .names import SOLUTION_MODULE
@@ -15,10 +16,7 @@ from .peer import OtherSideGone
 from .returned import describe_call
 from .statements import source_lines, statement_at
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
-    from typing import Any
-
     from .in_process import LocalSolution
     from .tester import Tester
 

@@ -10,14 +10,12 @@ from __future__ import annotations
 
 import builtins
 import operator
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from .exceptions import import_paths
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any
-
     from .peer import Peer
 
 _BUILTIN_OPERATIONS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float", "round")

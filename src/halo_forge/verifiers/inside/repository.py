@@ -19,6 +19,8 @@ import os
 import subprocess
 import sys
 import traceback
+from collections.abc import Callable
+from typing import Any
 
 from .exceptions import MAX_DETAIL_CHARS
 from .outline import outline
@@ -27,12 +29,7 @@ from .repository_peers import Answerer, ProjectCopies, ProjectTester
 from .source import UNPARSABLE
 from .splicing import NoFunction, splice
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any
-
-    Write = Callable[..., None]
+Write = Callable[..., None]
 
 DIRECTORY = "project"
 _DECORATOR = "__halo_forge__"  # a builtin that we add and put on the function, to connect it to the other sandbox

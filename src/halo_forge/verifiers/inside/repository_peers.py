@@ -16,18 +16,15 @@ import importlib
 import inspect
 import os
 import sys
+from collections.abc import Callable, Iterable
 from enum import Enum
 from types import BuiltinFunctionType, FunctionType
+from typing import Any
 
 from .copies import Copies
 from .exceptions import library_class
 from .peer import Peer
 from .tester import Tester
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from typing import Any
 
 _LOAD_OBJECT_NUMBER = 0  # the number under which the answer's process holds `Answerer.load`
 _STATELESS_BASE_MODULES = frozenset({"abc", "typing", "collections.abc"})

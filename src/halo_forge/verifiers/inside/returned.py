@@ -7,12 +7,9 @@ describing a value changes no verdict.
 from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterator
 from itertools import islice
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from typing import Any
+from typing import Any
 
 _MAX_CHARS = 300
 _MAX_INT_BITS = 1000

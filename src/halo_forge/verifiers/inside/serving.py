@@ -16,13 +16,10 @@ import resource
 import sys
 from _socket import CMSG_SPACE
 from _socket import socket as Socket  # importing socket takes longer than many suites
+from typing import NoReturn
 
 from .judging import deny_process_inspection, judge
 from .tester import Tester
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from typing import NoReturn
 
 _MAX_JOBS = 1000
 _MAX_GROWTH_BYTES = 8 * 1024 * 1024  # restart after growing this much, which counts against the memory limit

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import contextlib
 import marshal
+from collections.abc import Iterator
+from types import CodeType
+from typing import TYPE_CHECKING, Any
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     import ast
-    from collections.abc import Iterator
-    from types import CodeType
-    from typing import Any
 
 SOLUTION_FILE, PREAMBLE_FILE = "solution.py", "preamble.py"
 UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)  # what `compile` raises

@@ -9,16 +9,13 @@ from __future__ import annotations
 
 import ast
 import re
+from collections.abc import Iterable, Iterator
+from typing import Union
 
 from .outline import FUNCTIONS
 from .syntax import is_main_guard
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from typing import Union
-
-    Function = Union[ast.FunctionDef, ast.AsyncFunctionDef]  # noqa: UP007 - for Python 3.9
+Function = Union[ast.FunctionDef, ast.AsyncFunctionDef]  # noqa: UP007 - for Python 3.9
 
 _INDENTED = "__indented__"  # the condition of an `if` that wraps indented code; dedenting would change strings
 _INDENTED_FUNCTION = re.compile(r"^[ \t]+(?:@|def |async def )", re.MULTILINE)  # "    def f(self):"

@@ -12,25 +12,20 @@ import functools
 import json
 import marshal
 import sys
-from types import ModuleType
+from collections.abc import Callable
+from types import CodeType, ModuleType
+from typing import TYPE_CHECKING, Any
 
 from .lending import TESTS_MODULE
 from .names import SOLUTION_MODULE, Names, free_names, missing_imports, stubs, unfinished_statement
 from .peer import OtherSideGone
-from .record import FILE, exception_text
+from .record import FILE, Record, exception_text
 from .source import PREAMBLE_FILE, prompt_prelude, referenced_names
-from .tester import solution_module
+from .tester import SolutionProxies, solution_module
+from .tools import Tools
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     import ast
-    from collections.abc import Callable
-    from types import CodeType
-    from typing import Any
-
-    from .record import Record
-    from .tester import SolutionProxies
-    from .tools import Tools
 
 _STDLIB_MODULES = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # 3.9 has only the built-in ones
 ENDED, FAILED = "<ended>", "<failed>"  # callbacks that get a test's number; programs can't define such names

@@ -16,14 +16,11 @@ from __future__ import annotations
 
 import ast
 import functools
+from collections.abc import Container, Iterable, Iterator
+from typing import Any
 
 from .names import SOLUTION_MODULE
 from .suite import CHECK, ENDED, FAILED
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Iterator
-    from typing import Any
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 # Common names of the parameter through which a test gets the function under test, which is called `candidate` below.

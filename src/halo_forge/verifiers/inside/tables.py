@@ -5,9 +5,7 @@ Limits: `attrs`, unused categories and the order of categories are lost.
 
 from __future__ import annotations
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from typing import Any
+from typing import Any
 
 
 def frame_parts(frame: Any) -> list[Any]:

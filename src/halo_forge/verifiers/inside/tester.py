@@ -7,6 +7,8 @@ solution's process, called the candidate, and limits its access to the tests' ob
 from __future__ import annotations
 
 import types
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any
 
 from .copies import Copies
 from .exceptions import exception_class
@@ -14,11 +16,7 @@ from .lending import TESTS_MODULE, is_allowed
 from .peer import ChannelError, OtherSideGone, Peer
 from .remote import Remote
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from typing import Any
-
     WaitForExit = Callable[[float], int | None]
 
 _FROM_SOLUTION = "raised by the solution"  # a key in an exception's `__dict__` that marks where it came from

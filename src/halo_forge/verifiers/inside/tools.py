@@ -7,15 +7,11 @@ In the sandbox, the tests' process executes that code itself. So an answer that 
 from __future__ import annotations
 
 from types import FunctionType
+from typing import Any
 
 from .copies import can_be_copied
+from .names import Names
 from .source import referenced_names
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from typing import Any
-
-    from .names import Names
 
 
 class Tools:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import sys
 import unittest
+from types import ModuleType, TracebackType
+from typing import TYPE_CHECKING, Any
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+from .record import Record
+
 if TYPE_CHECKING:
-    from types import ModuleType, TracebackType
-    from typing import Any, TypeAlias
-
-    from .record import Record
+    from typing import TypeAlias
 
     ErrorInfo: TypeAlias = tuple[type[BaseException], BaseException, TracebackType] | tuple[None, None, None]
 

@@ -17,16 +17,13 @@ import builtins
 import collections
 import functools
 import sys
+from collections.abc import Callable, Iterable
+from typing import Any
 
 from .tables import build_frame, build_series, frame_parts, series_parts
 
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from typing import Any
-
-    Refer = Callable[[Any], dict[str, Any]]
-    Resolve = Callable[[str, Any], Any]
+Refer = Callable[[Any], dict[str, Any]]
+Resolve = Callable[[str, Any], Any]
 
 REFERENCES = ("mine", "yours", "copy")
 _JSON_TYPES = frozenset({type(None), bool, float, str})
