@@ -50,13 +50,9 @@ class Candidate(Peer):
         return operation == "call" and isinstance(target, type) and target.__module__ == "solution"
 
 
-_prebuilt_candidate = Candidate(-1, -1)  # created in the zygote to save time in each fork; `main` sets its descriptors
-
-
 def main(argv: list[str]) -> NoReturn:
     """Run the solution's process, connected by two pipes to a test process that already runs (see `serving`)."""
-    _prebuilt_candidate.reader, _prebuilt_candidate.writer = int(argv[1]), int(argv[2])
-    run(_prebuilt_candidate)
+    run(Candidate(int(argv[1]), int(argv[2])))
 
 
 def run(candidate: Candidate) -> NoReturn:

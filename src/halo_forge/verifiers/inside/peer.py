@@ -112,11 +112,6 @@ class Peer:
 
     def _read_bytes(self) -> bytes:
         """The next message as bytes; empty at the end of the stream."""
-        data, self._buffer = self._buffer or read(self.reader, _READ_BYTES), b""
-        size = int.from_bytes(data[:_SIZE_BYTES], "big")
-        if len(data) == _SIZE_BYTES + size and size > 0:  # usually one read returns exactly one message
-            return data[_SIZE_BYTES:]
-        self._buffer = data
         size = int.from_bytes(self._read_exactly(_SIZE_BYTES), "big")
         if size > MAX_MESSAGE_BYTES:
             raise ChannelError(f"more than {MAX_MESSAGE_BYTES >> 20} MiB of data")
