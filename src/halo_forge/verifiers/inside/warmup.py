@@ -37,10 +37,12 @@ def _run_once() -> None:
     from_tester, to_candidate = os.pipe()
     from_candidate, to_tester = os.pipe()
     tester = Peer(from_candidate, to_candidate, Copies("tests", is_tester=True))
-    _send_solution(tester)
+    prelude = encode_prelude([], _PROMPT, "solution")
+    tester.send({"code": _SOLUTION, "prompt": _PROMPT, "form": "solution", "entry_point": "f", "prelude": prelude})
+    call = {"do": "call", "on": _FUNCTION_NUMBER, "names": []}  # "names" are keyword names
     for argument in _ARGUMENTS:
-        _send_call(tester, [argument, argument])
-    _send_call(tester, [])  # raises an exception in the solution, so that this path is warm too
+        tester.send({**call, "args": [argument, argument]})
+    tester.send({**call, "args": []})  # raises an exception in the solution, so that this path is warm too
 
     # At the end of the stream, a candidate would end the process. A broken message makes it raise instead.
     os.write(to_candidate, _INVALID_MESSAGE)
@@ -48,12 +50,3 @@ def _run_once() -> None:
         run(Candidate(from_tester, to_tester))
     for fd in (from_tester, to_candidate, from_candidate, to_tester):
         os.close(fd)
-
-
-def _send_solution(tester: Peer) -> None:
-    prelude = encode_prelude([], _PROMPT, "solution")
-    tester.send({"code": _SOLUTION, "prompt": _PROMPT, "form": "solution", "entry_point": "f", "prelude": prelude})
-
-
-def _send_call(tester: Peer, args: list[object]) -> None:
-    tester.send({"do": "call", "on": _FUNCTION_NUMBER, "names": [], "args": args})  # "names" are keyword names
