@@ -13,9 +13,10 @@ import shlex
 import shutil
 import signal
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from halo_forge._util.verbose import show_once
@@ -161,10 +162,10 @@ class CompiledVerifier:
         spec, is_interactive = toolchain.spec, problem.test_style is TestStyle.INTERACTIVE
         source = spec.complete(problem.program_of(code, sample.form))
         program = Program(source, spec.names_for(source))
-        first_stdin = problem.cases[0].stdin if problem.cases and spec.run and not is_interactive else None
+        inputs = [case.stdin for case in problem.cases] if spec.run and not is_interactive else []
         limits = run_limits(self.context, spec, problem, program.source)
         try:
-            run, files, builder.warned = self._build(toolchain, program, first_stdin, limits)
+            runs, files, builder.warned = self._build(toolchain, program, inputs, limits)
         except CompileError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=str(error))
 
@@ -175,7 +176,7 @@ class CompiledVerifier:
         if is_interactive:
             command = run_command(toolchain, program.names, files, "", limits)
             return judge_interactive(self.context, problem, command, builder)
-        return run_cases(problem, limits, lambda case: run(case.stdin), builder, checker_of(self.context, problem))
+        return run_cases(problem, limits, runs, builder, checker_of(self.context, problem))
 
     def _verify_with_tests(self, problem: Problem, sample: Sample, code: str) -> Verdict:
         try:
@@ -210,12 +211,12 @@ class CompiledVerifier:
         program = spec.tests.join(ProgramParts.of(problem, sample, code, marker))
         limits = run_limits(self.context, spec, problem, program.source)
         try:
-            run, _, builder.warned = self._build(toolchain, program, "", limits)
+            runs, _, builder.warned = self._build(toolchain, program, [""], limits)
         except CompileError as error:
             check_javatuples(program.source, str(error))
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
 
-        execution = run("")
+        execution = next(runs)
         outcome, detail = _outcome_of_tests(execution, limits, spec, marker)
         passed = int(outcome is Outcome.ACCEPTED)
         errors = "A hidden test fails."
@@ -287,28 +288,26 @@ class CompiledVerifier:
         return replace(toolchain, read_only=read_only, warm=directory / warm.product)
 
     def _build(
-        self, toolchain: Toolchain, program: Program, first_stdin: str | None, limits: ResourceLimits
-    ) -> tuple[Callable[[str], Execution], dict[str, bytes], bool]:
-        """Compile a program. Return a function that runs it with an input, its files, and whether the compiler warned.
+        self, toolchain: Toolchain, program: Program, inputs: Sequence[str], limits: ResourceLimits
+    ) -> tuple[Iterator[Execution], dict[str, bytes], bool]:
+        """Compile a program. Return its runs on `inputs`, made on demand, its files, and whether the compiler warned.
 
-        A language with `parses_before_running` is run on `first_stdin` before it is compiled: a successful run proves
-        the syntax correct. The function's first call then returns that run.
+        A language with `parses_before_running` is run on the first input before it is compiled: a successful run proves
+        the syntax correct.
         """
         names, files, warned = program.names, _source_files(program), False
-        first_run: list[Execution] = []  # the run that was made before compiling, until `run` has returned it
 
         def run(stdin: str) -> Execution:
-            if first_run:
-                return first_run.pop()
             return self.context.run(run_command(toolchain, names, files, stdin, limits))
 
+        early_runs = []
         # Flags go only to the syntax check, so with flags it is never skipped.
-        if toolchain.spec.parses_before_running and first_stdin is not None and not toolchain.spec.flags:
-            first_run.append(run(first_stdin))
-        syntax_is_proven = first_run and first_run[0].killed_by is None and first_run[0].exit_code == 0
+        if toolchain.spec.parses_before_running and inputs and not toolchain.spec.flags:
+            early_runs.append(run(inputs[0]))
+        syntax_is_proven = early_runs and early_runs[0].killed_by is None and early_runs[0].exit_code == 0
         if not syntax_is_proven:
             files, warned = self.compile(toolchain, names, files)
-        return run, files, warned
+        return chain(early_runs, map(run, inputs[len(early_runs) :])), files, warned
 
     def toolchain(self, language: Language) -> Toolchain:
         """The tools of a language that was prepared."""

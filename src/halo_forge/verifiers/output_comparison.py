@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 import operator
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from decimal import MAX_EMAX, MIN_EMIN, Context, Decimal
 from functools import partial
 
@@ -227,11 +227,11 @@ def _quote_for_message(line: bytes) -> str:
 def run_cases(
     problem: Problem,
     limits: ResourceLimits,
-    run: Callable[[Case], Execution],
+    runs: Iterator[Execution],
     builder: VerdictBuilder,
     checker: OutputCheck | None = None,
 ) -> Verdict:
-    """Run a compiled program on the problem's cases with `run`, and return the verdict; see `judge_cases`.
+    """The verdict on a compiled program, which `runs` runs on one case after the other; see `judge_cases`.
 
     `checker` judges an output with the problem's checker. By default the output is compared with the expected output.
     """
@@ -243,7 +243,7 @@ def run_cases(
         return None if mismatch is None else (Outcome.WRONG_ANSWER, mismatch)
 
     def judge(case: Case) -> tuple[Execution, Failure | None]:
-        execution = run(case)
+        execution = next(runs)
         check_output = checker or compare
         return execution, failure(execution, limits) or check_output(case, execution.stdout)
 

@@ -19,7 +19,7 @@ def ran(*executions: Execution) -> tuple[Outcome, str, int | None, int | None, i
     """Outcome, detail, passed, total, and how many were run."""
     left = list(executions)
     problem = Problem("p", "", Language.C, cases=(Case("", "1"),) * len(executions))
-    result = run_cases(problem, LIMITS, lambda _: left.pop(0), VerdictBuilder(SAMPLE))
+    result = run_cases(problem, LIMITS, (left.pop(0) for _ in executions), VerdictBuilder(SAMPLE))
     assert result.cpu_s == sum(execution.cpu_s for execution in executions[: len(executions) - len(left)])
     return result.outcome, result.detail, result.tests_passed, result.tests_total, len(executions) - len(left)
 
@@ -57,8 +57,7 @@ def test_what_the_first_failing_case_printed_is_kept() -> None:
         ([RIGHT, WRONG, CRASHED], 2, "2\n"),
         ([RIGHT, RIGHT, long], 3, "ä" * 4000 + "\n[…]"),
     ):
-        left = iter(executions)
-        result = run_cases(problem, LIMITS, lambda _, left=left: next(left), VerdictBuilder(SAMPLE))
+        result = run_cases(problem, LIMITS, iter(executions), VerdictBuilder(SAMPLE))
         assert (result.case, result.stdout) == (case, stdout)
 
 

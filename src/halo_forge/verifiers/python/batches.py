@@ -10,8 +10,7 @@ from __future__ import annotations
 import marshal
 import signal
 import struct
-from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import takewhile
 
@@ -32,67 +31,56 @@ _SIGNAL_EXIT_OFFSET = 128  # the exit code of a killed process is this plus the 
 _NO_BATCH_HINTS = ("getppid", "getpgid", "getsid", "kill", "fork", "socket", "subprocess", "multiprocessing", "/proc")
 
 
-class BatchedCases:
-    """A function that runs one case of a problem. It has to be called with the cases in their order."""
+def run_in_batches(
+    problem: Problem,
+    source: str,
+    command: Command,
+    run_command: Callable[[Command], Execution],
+    run_alone: Callable[[Case], Execution],
+) -> Iterator[Execution]:
+    """Run the program `source` on the problem's cases as they are asked for, in batches where possible.
 
-    def __init__(
-        self,
-        problem: Problem,
-        source: str,
-        command: Command,
-        run_command: Callable[[Command], Execution],
-        run_alone: Callable[[Case], Execution],
-    ) -> None:
-        """Prepare to run the program `source` on the problem's cases, in batches where possible.
+    `run_command` runs a batch, which is `command` with the inputs as payload. `run_alone` runs a single case.
+    """
+    cases, program = problem.cases, f"{problem.preamble}{source}"
+    is_enabled = speedups_enabled() and not any(hint in program for hint in _NO_BATCH_HINTS)
+    batch_size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
 
-        `run_command` runs a batch, which is `command` with the inputs as payload. `run_alone` runs a single case.
-        """
-        self._cases = problem.cases
-        self._command = replace(command, argv=(*command.argv, PAYLOAD_FD))
-        self._run_command, self._run_alone = run_command, run_alone
-        self._batch_size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
-        program = f"{problem.preamble}{source}"
-        self._is_enabled = speedups_enabled() and not any(hint in program for hint in _NO_BATCH_HINTS)
-        # Run the first case alone, to see whether the program parses and the preamble works. Run public examples alone
-        # too: their output may be shown to the model, so the program must not find hidden inputs in its memory.
-        public_case_numbers = (
-            number
-            for number, case in enumerate(self._cases, 1)
-            if problem.wants_errors and is_public_case(problem, case)
-        )
-        self._last_unbatched_case = max(public_case_numbers, default=1)  # the cases up to this number are not batched
-        self._cases_done = 0
-        self._results: deque[Execution] = deque()
+    # Run the first case alone, to see whether the program parses and the preamble works. Run public examples alone
+    # too: their output may be shown to the model, so the program must not find hidden inputs in its memory.
+    public = (number for number, case in enumerate(cases, 1) if problem.wants_errors and is_public_case(problem, case))
+    done = max(public, default=1)
+    yield from map(run_alone, cases[:done])
 
-    def __call__(self, case: Case) -> Execution:
-        if self._is_enabled and self._cases_done >= self._last_unbatched_case and not self._results:
-            self._run_batch()
-        self._cases_done += 1
-        return self._results.popleft() if self._results else self._run_alone(case)
+    while done < len(cases):
+        runs = []
+        if is_enabled and len(inputs := list(_inputs_that_fit(cases[done : done + batch_size]))) >= _MIN_CASES:
+            runs = _run_batch(command, run_command, inputs)
+            batch_size = min(_MAX_CASES, _GROWTH * batch_size)
+            # A batch that finished only a few cases was wasted, and the next one would be too.
+            is_enabled = len(runs) >= _MIN_CASES
+        runs = runs or [run_alone(cases[done])]
+        yield from runs
+        done += len(runs)
 
-    def _run_batch(self) -> None:
-        inputs = list(self._next_inputs())
-        if len(inputs) < _MIN_CASES:
+
+def _run_batch(command: Command, run_command: Callable[[Command], Execution], inputs: list[bytes]) -> list[Execution]:
+    limits = command.limits
+    budget_s = min(_MAX_BATCH_S, _SHARE_OF_LIMIT * limits.cpu_s)
+    batch = run_command(replace(command, argv=(*command.argv, PAYLOAD_FD), payload=marshal.dumps((inputs, budget_s))))
+    return list(takewhile(lambda run: _is_well_within_limits(limits, run), _read_runs(batch.result, len(inputs))))
+
+
+def _inputs_that_fit(cases: Iterable[Case]) -> Iterator[bytes]:
+    bytes_left = _MAX_INPUT_BYTES
+    for case in cases:
+        if len(case.stdin) > MAX_BYTES:
             return
-        limits = self._command.limits
-        budget_s = min(_MAX_BATCH_S, _SHARE_OF_LIMIT * limits.cpu_s)
-        batch = self._run_command(replace(self._command, payload=marshal.dumps((inputs, budget_s))))
-        runs = takewhile(lambda run: _is_well_within_limits(limits, run), _read_runs(batch.result, len(inputs)))
-        self._results.extend(runs)
-        self._batch_size = min(_MAX_CASES, _GROWTH * self._batch_size)
-        # A batch that finished only a few cases was wasted, and the next one would be too.
-        self._is_enabled = len(self._results) >= _MIN_CASES
-
-    def _next_inputs(self) -> Iterator[bytes]:
-        bytes_left = _MAX_INPUT_BYTES
-        for case in self._cases[self._cases_done : self._cases_done + self._batch_size]:
-            if len(case.stdin) > MAX_BYTES:
-                return
-            stdin = case.stdin.encode("utf-8", "surrogatepass")
-            bytes_left -= len(stdin)
-            if bytes_left < 0:
-                return
-            yield stdin
+        stdin = case.stdin.encode("utf-8", "surrogatepass")
+        bytes_left -= len(stdin)
+        if bytes_left < 0:
+            return
+        yield stdin
 
 
 def _read_runs(result: bytes, max_runs: int) -> Iterator[Execution]:

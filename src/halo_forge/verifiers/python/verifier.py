@@ -40,7 +40,7 @@ from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.forgery import describe_python_forgery
 from halo_forge.verifiers.output_comparison import run_cases
-from halo_forge.verifiers.python.batches import PARSED, BatchedCases
+from halo_forge.verifiers.python.batches import PARSED, run_in_batches
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.shipped import ARCHIVE, pytest_packages
@@ -249,8 +249,8 @@ class PythonVerifier:
         try:
             if runs_cases:
                 batch = self.program_command(problem, source, "batch")
-                cases = BatchedCases(problem, source, batch, self._context.run, run)
-                return run_cases(problem, limits, cases, builder, checker_of(self._context, problem))
+                runs = run_in_batches(problem, source, batch, self._context.run, run)
+                return run_cases(problem, limits, runs, builder, checker_of(self._context, problem))
             run(Case("", ""))  # only parses the source
         except _SyntaxError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=str(error))
