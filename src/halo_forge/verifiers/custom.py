@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.answers.extract import Refusal, extract_program
@@ -70,17 +70,15 @@ class CustomVerifier:
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         """Limits that suffice to compile and then run the program, unless the problem sets its own."""
+        # The address space is not limited: the command may start a runtime that reserves far more than it uses.
         overrides, compiler = problem.limits, self.context.compile_limits(address_space=False)
         limits = overrides.apply(self.context.limits)
-        return ResourceLimits(
+        return replace(
+            compiler,
             cpu_s=compiler.cpu_s + limits.cpu_s if overrides.cpu_s is None else limits.cpu_s,
             memory_mb=max(compiler.memory_mb, limits.memory_mb) if overrides.memory_mb is None else limits.memory_mb,
             output_bytes=limits.output_bytes,
-            file_mb=compiler.file_mb,
-            tmp_mb=compiler.tmp_mb,
             processes=compiler.processes if overrides.processes is None else overrides.processes,
-            address_space=False,  # not limited: the command may start a runtime that reserves far more than it uses
-            stack_mb=compiler.stack_mb,
         )
 
     def _command(self, problem: Problem, sample: Sample, code: str, limits: ResourceLimits) -> Command:
