@@ -158,6 +158,12 @@ class ProgramParts:
         inner, *outer = ("".join(f"\n{item.text}" for item in block if item in kept) for block in trailing_declarations)
         return text[: end + 1] + inner, "".join(f"\n{lexer.class_end}{more}" for more in outer)
 
+    def complete_answer(self, lexer: Lexer) -> str:
+        """The prompt with its completion, or else the answer after the prompt's helpers that it needs."""
+        if self.is_completion:
+            return "".join(self.complete_function(lexer))
+        return self.prompt_helpers(lexer) + self.answer
+
     def distinct_tests(self, answer: str, lexer: Lexer) -> str:
         """The tests, prepared to follow `answer`.
 

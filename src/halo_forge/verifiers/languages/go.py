@@ -84,10 +84,7 @@ def join(parts: ProgramParts) -> Program:
     if _TEST.search(parts.tests) is None:  # go test itself forbids os.Exit(0) in a test
         parts = parts.with_own_exit(LEXER, _EXIT, parts.secret_name("haloForgeExit"))
     _, tests = split_tests(parts.tests)
-    if parts.is_completion:
-        source = "".join(parts.complete_function(LEXER))
-    else:
-        source = parts.prompt_helpers(LEXER) + parts.answer
+    source = parts.complete_answer(LEXER)
     answer = remove_declarations(
         _without_imports(source), LEXER, lambda item: is_main(item) or _TEST_HEAD.match(item.head) is not None
     )

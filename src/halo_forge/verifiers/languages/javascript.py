@@ -71,10 +71,7 @@ def answer_and_tests(parts: ProgramParts) -> tuple[str, str]:
     """The two parts of a script. If the tests import the answer, they get the script's own ``module.exports``."""
     parts = parts.normalized(LEXER)
     _, tests = split_tests(parts.tests)
-    if parts.is_completion:
-        answer = "".join(parts.complete_function(LEXER))
-    else:
-        answer = parts.prompt_helpers(LEXER) + parts.answer
+    answer = parts.complete_answer(LEXER)
     if not re.search(r"\b(?:describe|it|test)\b", parts.entry_point or ""):
         answer = remove_declarations(answer, LEXER, lambda item: _OWN_TEST.match(item.head) is not None)
 

@@ -24,10 +24,7 @@ def _add_opening_tag(source: str) -> str:
 def _join_with_tests(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_OUTER_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
     parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(_LEXER)
-    if parts.is_completion:
-        answer = "".join(parts.complete_function(_LEXER))
-    else:
-        answer = parts.prompt_helpers(_LEXER) + parts.answer
+    answer = parts.complete_answer(_LEXER)
     own_exit = f"(function ($status) {{ if ($status === 0) echo '{parts.marker}'; exit($status); }})"
     tests = parts.with_own_exit(_LEXER, _EXIT, own_exit).distinct_tests(answer, _LEXER)
     return Program(f"<?php {answer}\n{tests}\necho '{parts.marker}';\n", SourceNames("main.php"))
