@@ -32,13 +32,11 @@ _DEFINES_TESTS = re.compile(r"^\s*(async +)?def +test", re.MULTILINE)  # "def te
 _PYTEST_FIXTURES = re.compile(r"^def (setup|teardown)_(function|module)\b", re.MULTILINE)  # "def setup_module"
 
 
+@LruCache
 def framework_of(tests: str, candidate: str | None) -> Framework:
     """For a problem that names no framework: pytest or unittest if only they would run its tests, else assertions."""
-    return _framework_of(tests, candidate) if _DEFINES_TESTS.search(tests) else Framework.ASSERTS
-
-
-@LruCache
-def _framework_of(tests: str, candidate: str | None) -> Framework:
+    if not _DEFINES_TESTS.search(tests):
+        return Framework.ASSERTS
     try:
         tree = ast.parse(tests, "/tests.py")
     except (SyntaxError, ValueError, RecursionError, MemoryError):  # the tester reports it
