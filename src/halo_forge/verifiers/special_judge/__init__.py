@@ -35,14 +35,13 @@ def judge_interactive(context: JudgeContext, problem: Problem, program: Command,
     """Run the compiled answer, which `program` starts, against the interactor on each case, and return the verdict."""
     assert problem.interactor is not None
     interactor = SpecialJudge.of(context, problem, problem.interactor, "interactor")
-    return judge_cases(problem, partial(_judge_dialogue, program, interactor, checker_of(context, problem)), builder)
+    check = checker_of(context, problem)
 
+    def judge(case: Case) -> tuple[Execution, Failure | None]:
+        dialogue = interact(context, program, interactor.command(case))
+        failed = dialogue.failure(program.limits, partial(interactor.verdict, case))
+        if failed is None and check is not None:  # in testlib, a checker judges the file that the interactor wrote
+            failed = check(case, dialogue.interactor.result)
+        return dialogue.program, failed
 
-def _judge_dialogue(
-    program: Command, interactor: SpecialJudge, check: OutputCheck | None, case: Case
-) -> tuple[Execution, Failure | None]:
-    dialogue = interact(interactor.context, program, interactor.command(case))
-    failed = dialogue.failure(program.limits, partial(interactor.verdict, case))
-    if failed is None and check is not None:  # in testlib, a checker judges the file that the interactor wrote
-        failed = check(case, dialogue.interactor.result)
-    return dialogue.program, failed
+    return judge_cases(problem, judge, builder)

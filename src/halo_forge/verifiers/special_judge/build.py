@@ -131,9 +131,7 @@ def _build(context: JudgeContext, compiler: Command, product: str, versions: str
     with entry.lock:
         if entry.files is None and entry.error is None:
             try:
-                entry.files = _unpack(
-                    _cached_archive(cache_key, functools.partial(_compile, context, compiler, product))
-                )
+                entry.files = _unpack(_cached_archive(cache_key, context, compiler, product))
             except _BuildError as error:
                 entry.error = str(error)
     if entry.files is None:
@@ -141,9 +139,9 @@ def _build(context: JudgeContext, compiler: Command, product: str, versions: str
     return entry.files
 
 
-def _cached_archive(cache_key: str, compile_archive: functools.partial[bytes]) -> bytes:
+def _cached_archive(cache_key: str, context: JudgeContext, compiler: Command, product: str) -> bytes:
     def fill(directory: Path) -> None:
-        (directory / _ARCHIVE).write_bytes(compile_archive())
+        (directory / _ARCHIVE).write_bytes(_compile(context, compiler, product))
 
     try:
         directory = cached_directory("checkers", (cache_key, c_library()), fill, lambda _, error: error)
@@ -151,7 +149,7 @@ def _cached_archive(cache_key: str, compile_archive: functools.partial[bytes]) -
         if next(_build_counter) % _MAX_BUILDS_IN_MEMORY == 0:  # not every time, because `evict` reads every directory
             evict(directory, max_bytes=_CACHE_BYTES)
     except OSError:  # the cache only saves time
-        return compile_archive()
+        return _compile(context, compiler, product)
     return archive
 
 
