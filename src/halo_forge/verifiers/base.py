@@ -165,7 +165,7 @@ class VerdictBuilder:
     def __init__(self, sample: Sample) -> None:
         self.warned: bool | None = None  # whether the compiler printed a warning; set once the sample has compiled
         self.answer = sample.text
-        self._sample = sample
+        self.sample = sample
         self._started = time.monotonic()
 
     def build(
@@ -183,8 +183,8 @@ class VerdictBuilder:
     ) -> Verdict:
         """The verdict on the sample, with a long `detail` or `errors` shortened."""
         return Verdict(
-            problem_id=self._sample.problem_id,
-            index=self._sample.index,
+            problem_id=self.sample.problem_id,
+            index=self.sample.index,
             outcome=outcome,
             compiled=compiled,
             tests_passed=passed,

@@ -100,21 +100,21 @@ class PythonVerifier:
             return self._judge_program(problem, problem.program_of(code, sample.form), builder)
         judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
         if not runs_in_process(problem):
-            return judge(problem, sample.form, code, builder)
+            return judge(problem, code, builder)
 
         in_one_process = replace(problem, in_process=True)
         if problem.in_process or not problem.for_training:
-            return judge(in_one_process, sample.form, code, builder)
+            return judge(in_one_process, code, builder)
 
         # Training needs both passes: one cannot be forged, and the other sees what copying hides.
-        verdict = judge(problem, sample.form, code, builder)
+        verdict = judge(problem, code, builder)
         if verdict.passed:
             with suppress(JudgeError):  # a missing verdict would end some trainers' runs
-                verdict = judge(in_one_process, sample.form, code, builder)
+                verdict = judge(in_one_process, code, builder)
         # A right answer may fail in two processes, so a wrong one must get no credit for the tests that it passes.
         return verdict if verdict.passed or not verdict.tests_passed else replace(verdict, tests_passed=0)
 
-    def _judge_test_by_test(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> Verdict:
+    def _judge_test_by_test(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
         """Judge a suite whose time limit applies to each test.
 
         All tests first run together under one limit. If a test hits the limit, a new run with a fresh limit starts at
@@ -123,7 +123,7 @@ class PythonVerifier:
         tests, passed, cpu_s = str(problem.tests), 0, 0.0
         while True:
             remaining_problem = replace(problem, tests=skip_asserts(tests, passed))
-            verdict = self._judge_suite(remaining_problem, form, code, builder)
+            verdict = self._judge_suite(remaining_problem, code, builder)
             if verdict.tests_passed is None or verdict.tests_total is None:  # the answer does not parse
                 return verdict
             cpu_s += 0.0 if verdict.cpu_s is None else verdict.cpu_s
@@ -135,9 +135,9 @@ class PythonVerifier:
                 detail = f"test {passed + 1} of {total}: {verdict.detail}"
                 return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s, detail=detail)
 
-    def _judge_suite(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> Verdict:
+    def _judge_suite(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
         """Judge an answer with a test suite, which runs in the answer's process if `Problem.in_process` is true."""
-        execution, report, limits = self._run_suite(problem, form, code)
+        execution, report, limits = self._run_suite(problem, builder.sample.form, code)
         if report.get("did_not_start") and not problem.for_training:  # in training, all answers fail alike
             raise JudgeError(f"the tests can't be used: {report['detail']}")
 
@@ -145,17 +145,11 @@ class PythonVerifier:
         if problem.in_process and verdict.tests_passed and (forgery := describe_python_forgery(problem, code)):
             verdict = replace(verdict, outcome=Outcome.WRONG_ANSWER, detail=forgery, tests_passed=0)
         if problem.wants_errors and not verdict.passed:
-            verdict = replace(verdict, errors=self._suite_errors(problem, form, code, verdict, report, builder))
+            verdict = replace(verdict, errors=self._suite_errors(problem, code, verdict, report, builder))
         return verdict
 
     def _suite_errors(
-        self,
-        problem: Problem,
-        form: SampleForm,
-        code: str,
-        verdict: Verdict,
-        report: JSONObject,
-        builder: VerdictBuilder,
+        self, problem: Problem, code: str, verdict: Verdict, report: JSONObject, builder: VerdictBuilder
     ) -> str | None:
         """What the model may be told about its failure, for `Verdict.errors`."""
         if verdict.outcome is not Outcome.COMPILE_ERROR:
@@ -165,7 +159,7 @@ class PythonVerifier:
         if not problem.in_process:
             return verdict.detail
         # Parse the answer again without the tests, because an in-process answer can forge the report.
-        source = problem.program_of(code, form)
+        source = problem.program_of(code, builder.sample.form)
         return self._judge_program(replace(problem, tests=None, cases=()), source, builder).errors
 
     def _run_suite(self, problem: Problem, form: SampleForm, code: str) -> tuple[Execution, JSONObject, ResourceLimits]:
