@@ -17,12 +17,9 @@ import os
 import select
 import struct
 import time
+from collections.abc import Iterable
 
 from .exiting import quick_exit
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 HEADER = struct.Struct("<iddqII")  # per run: exit code, CPU and elapsed seconds, peak KiB, sizes of stdout and stderr
 MAX_BYTES = 256 * 1024  # the limit for one input, and for each output stream of a run

@@ -11,13 +11,9 @@ import collections.abc  # noqa: F401  # always loaded, as in a fork, for solutio
 import os
 import sys
 import types
+from collections.abc import Callable
 
 from .exiting import quick_exit
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import TracebackType
 
 PROGRAMS = {
     "suite": "judging",
@@ -97,7 +93,7 @@ def main(argv: list[str]) -> None:
     quick_exit.has_succeeded = True
 
 
-def _print_exception(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+def _print_exception(kind: type[BaseException], error: BaseException, trace: types.TracebackType | None) -> None:
     """Print the exception that ends the program, without the frames of halo-forge in its traceback."""
     main_frame_trace = trace
     while main_frame_trace is not None and main_frame_trace.tb_frame.f_code is not main.__code__:

@@ -12,11 +12,8 @@ import atexit
 import gc
 import io
 import sys
+from collections.abc import Callable
 from types import GeneratorType
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _HARMLESS_FINALISERS = frozenset({io.BytesIO, io.StringIO, io.BufferedReader})  # their finalisers write nothing
 _FILE_CLASSES = frozenset({io.TextIOWrapper, io.FileIO})

@@ -23,7 +23,7 @@ import json
 import os
 import sys
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .candidate import Candidate, run
 from .exceptions import rebuild
@@ -31,11 +31,9 @@ from .lending import TESTS_MODULE
 from .peer import OtherSideGone
 from .record import Record, exception_text, solution_failure
 from .source import encode_prelude
+from .suite import AssertionSuite, FrameworkSuite, Suite
 from .tester import SolutionProxies, Tester
 from .tools import Tools
-
-if TYPE_CHECKING:
-    from .suite import Suite
 
 _POLL_INTERVAL_S = 0.001
 _PR_SET_DUMPABLE = 4
@@ -129,8 +127,6 @@ def _import_packages(suite: Suite, record: Record) -> None:
 
 
 def _create_suite(payload: dict[str, Any], attachment: bytes, module: str) -> Suite:
-    from .suite import AssertionSuite, FrameworkSuite
-
     if payload["framework"] == "pytest":
         if attachment:
             from .packages import Packages

@@ -8,16 +8,13 @@ from __future__ import annotations
 
 import types
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .copies import Copies
 from .exceptions import exception_class
 from .lending import TESTS_MODULE, is_allowed
 from .peer import ChannelError, OtherSideGone, Peer
 from .remote import Remote
-
-if TYPE_CHECKING:
-    WaitForExit = Callable[[float], int | None]
 
 _FROM_SOLUTION = "raised by the solution"  # a key in an exception's `__dict__` that marks where it came from
 _SOLUTION_MODULE_NUMBER = 0  # the number under which the candidate holds the solution's module
@@ -36,7 +33,7 @@ class Tester(Peer):
             changed them, or had keywords.
     """
 
-    def __init__(self, reader: int, writer: int, wait_for_exit: WaitForExit) -> None:
+    def __init__(self, reader: int, writer: int, wait_for_exit: Callable[[float], int | None]) -> None:
         """Connect to the solution's process (the candidate) through the pipes `reader` and `writer`.
 
         `wait_for_exit` waits at most the given number of seconds for the candidate to end. It returns the exit code,
