@@ -49,18 +49,14 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
 
 def prompt_prelude(prompt: str, entry_point: str | None) -> ast.Module:
     """The imports and helper functions of a prompt that is code, without the function to be written."""
-    tree = _parse_prompt(prompt)
-    tree.body = [node for node in tree.body if entry_point is None or getattr(node, "name", None) != entry_point]
-    return tree
-
-
-def _parse_prompt(prompt: str) -> ast.Module:
-    """The tree of a prompt that is code, whose last function or method may lack its body; empty if there is none."""
     import ast  # imported late, to keep this large module out of the zygote
 
-    for end in ("\n    pass\n", "\n        pass\n", ""):  # the body of a function, of a method, or none
+    for end in ("\n    pass\n", "\n        pass\n", ""):  # the missing body of a function, of a method, or none
         with contextlib.suppress(SyntaxError):
-            return ast.parse(prompt + end)
+            tree = ast.parse(prompt + end)
+            if entry_point is not None:
+                tree.body = [node for node in tree.body if getattr(node, "name", None) != entry_point]
+            return tree
     return ast.Module([], [])
 
 
