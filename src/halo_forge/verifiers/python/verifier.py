@@ -17,7 +17,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, version
-from types import MappingProxyType
 
 from halo_forge._util.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
@@ -50,7 +49,6 @@ from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
 _PREAMBLE_FILE = "preamble.py"
 _MAX_WAITING_S = 60.0
-_NO_FILES: Mapping[str, bytes] = MappingProxyType({})
 _SUITE_STYLES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
 _SELF_TESTS = (
     Problem("self-test", "", Language.PYTHON, cases=(Case("", "ready\n"),)),
@@ -184,12 +182,8 @@ class PythonVerifier:
         zygote = self._zygote if bytecode else None  # its forks can run only precompiled suites
         if problem.in_process and framework is Framework.UNITTEST:
             zygote = self._python.compiler
-        command = self._command(
-            ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
-            limits,
-            payload=json.dumps(payload).encode() + b"\n" + attachment,
-            zygote=zygote,
-        )
+        arguments = ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD)
+        command = self._command(arguments, limits, zygote, payload=json.dumps(payload).encode() + b"\n" + attachment)
         # One tester can serve many samples (`inside.serving`).
         if bytecode and is_repeatable and not problem.in_process:
             command = replace(command, uses_server=True)
@@ -201,7 +195,7 @@ class PythonVerifier:
         payload = json.dumps(suite_fields(*parts)).encode()
         arguments, limits = ("compile", PAYLOAD_FD, RESULT_FD), self._context.compile_limits()
         try:
-            compiled = self._run(self._command(arguments, limits, payload=payload, zygote=self._python.compiler))
+            compiled = self._run(self._command(arguments, limits, self._python.compiler, payload))
         except JudgeError:
             return b""
         return compiled.result if compiled.exit_code == 0 else b""
@@ -224,7 +218,8 @@ class PythonVerifier:
         """The command that runs `source` as a program, or that only parses it if `mode` is ``parse``."""
         files = {"main.py": source.encode("utf-8", "surrogatepass"), _PREAMBLE_FILE: (problem.preamble or "").encode()}
         arguments = (mode, RESULT_FD, "main.py", _PREAMBLE_FILE)
-        return self._command(arguments, self._limits(problem, source), files, zygote=self._zygote)
+        command = self._command(arguments, self._limits(problem, source), self._zygote)
+        return replace(command, files={**command.files, **files})
 
     def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
         runs_cases = bool(problem.cases) and problem.interactor is None
@@ -257,20 +252,14 @@ class PythonVerifier:
         return self._context.run_limits(problem, source, address_space=self._python.packages is None)
 
     def _command(
-        self,
-        arguments: tuple[str, ...],
-        limits: ResourceLimits,
-        files: Mapping[str, bytes] = _NO_FILES,
-        *,
-        zygote: Zygote | None,
-        payload: bytes | None = None,
+        self, arguments: tuple[str, ...], limits: ResourceLimits, zygote: Zygote | None, payload: bytes | None = None
     ) -> Command:
         return Command(
             argv=(*self._zygote.replaces, *arguments),
             read_only=self._python.read_only,
             env=self._python.env,
             limits=limits,
-            files={ARCHIVE: self._python.archive, **files},
+            files={ARCHIVE: self._python.archive},
             payload=payload,
             wants_result=True,
             zygote=zygote,
