@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.sandbox.base import RESULT_FD, Command, Sandbox, Tier
+from halo_forge.sandbox.base import Command, Sandbox, Tier
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.types import Execution, Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
@@ -85,12 +85,9 @@ class Both:
         return fork, own
 
     def execution(self, verifier: PythonVerifier, source: str, stdin: str = "") -> Execution:
-        limits = verifier._context.run_limits(Problem("any", "", Language.PYTHON))
-        files = {"main.py": source.encode(), "preamble.py": b""}
-        command = verifier._command(
-            ("run", RESULT_FD, "main.py", "preamble.py"), limits, files, zygote=verifier._zygote
-        )
-        return verifier._run(replace(command, stdin=stdin.encode()))
+        problem = Problem("any", "", Language.PYTHON)
+        command = verifier.program_command(problem, source)
+        return verifier._run(replace(command, limits=verifier._context.run_limits(problem), stdin=stdin.encode()))
 
     def zygotes(self) -> list[int]:
         """Those that wait."""
