@@ -9,15 +9,12 @@ from __future__ import annotations
 import builtins
 import sys
 from types import FunctionType, ModuleType
+from typing import Any, NoReturn
 
 from .copies import Copies
 from .exceptions import MAX_DETAIL_CHARS, class_names, describe
 from .peer import Peer, exit_process
 from .source import PREAMBLE_FILE, UNPARSABLE, compile_solution
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from typing import Any, NoReturn
 
 _BUILTIN_NAMESPACE = builtins.__dict__
 
@@ -53,13 +50,9 @@ class Candidate(Peer):
         return operation == "call" and isinstance(target, type) and target.__module__ == "solution"
 
 
-_prebuilt_candidate = Candidate(-1, -1)  # created in the zygote to save time in each fork; `main` sets its descriptors
-
-
 def main(argv: list[str]) -> NoReturn:
     """Run the solution's process, connected by two pipes to a test process that already runs (see `serving`)."""
-    _prebuilt_candidate.reader, _prebuilt_candidate.writer = int(argv[1]), int(argv[2])
-    run(_prebuilt_candidate)
+    run(Candidate(int(argv[1]), int(argv[2])))
 
 
 def run(candidate: Candidate) -> NoReturn:

@@ -16,17 +16,14 @@ import json
 import sys
 import types
 from _thread import RLock  # the threading module would do extra work in every fork
+from collections.abc import Callable
 from os import _exit, read, write  # imported by name to save work in forks; see `zygote.isolation`
+from typing import Any, NoReturn
 
 from .copies import Copies
 from .exceptions import describe, library_class, rebuild
 from .remote import OPERATIONS, Remote, number_of
 from .wire import IMMUTABLE, decode, encode, is_plain
-
-TYPE_CHECKING = False  # importing typing takes longer than everything this module does
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any, NoReturn
 
 MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 _READ_BYTES, _SIZE_BYTES = 65536, 4
@@ -115,11 +112,6 @@ class Peer:
 
     def _read_bytes(self) -> bytes:
         """The next message as bytes; empty at the end of the stream."""
-        data, self._buffer = self._buffer or read(self.reader, _READ_BYTES), b""
-        size = int.from_bytes(data[:_SIZE_BYTES], "big")
-        if len(data) == _SIZE_BYTES + size and size > 0:  # usually one read returns exactly one message
-            return data[_SIZE_BYTES:]
-        self._buffer = data
         size = int.from_bytes(self._read_exactly(_SIZE_BYTES), "big")
         if size > MAX_MESSAGE_BYTES:
             raise ChannelError(f"more than {MAX_MESSAGE_BYTES >> 20} MiB of data")

@@ -17,7 +17,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, version
-from types import MappingProxyType
 
 from halo_forge._util.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
@@ -40,7 +39,7 @@ from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.forgery import describe_python_forgery
 from halo_forge.verifiers.output_comparison import run_cases
-from halo_forge.verifiers.python.batches import PARSED, BatchedCases
+from halo_forge.verifiers.python.batches import PARSED, run_in_batches
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.shipped import ARCHIVE, pytest_packages
@@ -50,7 +49,6 @@ from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
 _PREAMBLE_FILE = "preamble.py"
 _MAX_WAITING_S = 60.0
-_NO_FILES: Mapping[str, bytes] = MappingProxyType({})
 _SUITE_STYLES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
 _SELF_TESTS = (
     Problem("self-test", "", Language.PYTHON, cases=(Case("", "ready\n"),)),
@@ -100,21 +98,21 @@ class PythonVerifier:
             return self._judge_program(problem, problem.program_of(code, sample.form), builder)
         judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
         if not runs_in_process(problem):
-            return judge(problem, sample.form, code, builder)
+            return judge(problem, code, builder)
 
         in_one_process = replace(problem, in_process=True)
         if problem.in_process or not problem.for_training:
-            return judge(in_one_process, sample.form, code, builder)
+            return judge(in_one_process, code, builder)
 
         # Training needs both passes: one cannot be forged, and the other sees what copying hides.
-        verdict = judge(problem, sample.form, code, builder)
+        verdict = judge(problem, code, builder)
         if verdict.passed:
             with suppress(JudgeError):  # a missing verdict would end some trainers' runs
-                verdict = judge(in_one_process, sample.form, code, builder)
+                verdict = judge(in_one_process, code, builder)
         # A right answer may fail in two processes, so a wrong one must get no credit for the tests that it passes.
         return verdict if verdict.passed or not verdict.tests_passed else replace(verdict, tests_passed=0)
 
-    def _judge_test_by_test(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> Verdict:
+    def _judge_test_by_test(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
         """Judge a suite whose time limit applies to each test.
 
         All tests first run together under one limit. If a test hits the limit, a new run with a fresh limit starts at
@@ -123,7 +121,7 @@ class PythonVerifier:
         tests, passed, cpu_s = str(problem.tests), 0, 0.0
         while True:
             remaining_problem = replace(problem, tests=skip_asserts(tests, passed))
-            verdict = self._judge_suite(remaining_problem, form, code, builder)
+            verdict = self._judge_suite(remaining_problem, code, builder)
             if verdict.tests_passed is None or verdict.tests_total is None:  # the answer does not parse
                 return verdict
             cpu_s += 0.0 if verdict.cpu_s is None else verdict.cpu_s
@@ -135,9 +133,9 @@ class PythonVerifier:
                 detail = f"test {passed + 1} of {total}: {verdict.detail}"
                 return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s, detail=detail)
 
-    def _judge_suite(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> Verdict:
+    def _judge_suite(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
         """Judge an answer with a test suite, which runs in the answer's process if `Problem.in_process` is true."""
-        execution, report, limits = self._run_suite(problem, form, code)
+        execution, report, limits = self._run_suite(problem, builder.sample.form, code)
         if report.get("did_not_start") and not problem.for_training:  # in training, all answers fail alike
             raise JudgeError(f"the tests can't be used: {report['detail']}")
 
@@ -145,17 +143,11 @@ class PythonVerifier:
         if problem.in_process and verdict.tests_passed and (forgery := describe_python_forgery(problem, code)):
             verdict = replace(verdict, outcome=Outcome.WRONG_ANSWER, detail=forgery, tests_passed=0)
         if problem.wants_errors and not verdict.passed:
-            verdict = replace(verdict, errors=self._suite_errors(problem, form, code, verdict, report, builder))
+            verdict = replace(verdict, errors=self._suite_errors(problem, code, verdict, report, builder))
         return verdict
 
     def _suite_errors(
-        self,
-        problem: Problem,
-        form: SampleForm,
-        code: str,
-        verdict: Verdict,
-        report: JSONObject,
-        builder: VerdictBuilder,
+        self, problem: Problem, code: str, verdict: Verdict, report: JSONObject, builder: VerdictBuilder
     ) -> str | None:
         """What the model may be told about its failure, for `Verdict.errors`."""
         if verdict.outcome is not Outcome.COMPILE_ERROR:
@@ -165,7 +157,7 @@ class PythonVerifier:
         if not problem.in_process:
             return verdict.detail
         # Parse the answer again without the tests, because an in-process answer can forge the report.
-        source = problem.program_of(code, form)
+        source = problem.program_of(code, builder.sample.form)
         return self._judge_program(replace(problem, tests=None, cases=()), source, builder).errors
 
     def _run_suite(self, problem: Problem, form: SampleForm, code: str) -> tuple[Execution, JSONObject, ResourceLimits]:
@@ -190,12 +182,8 @@ class PythonVerifier:
         zygote = self._zygote if bytecode else None  # its forks can run only precompiled suites
         if problem.in_process and framework is Framework.UNITTEST:
             zygote = self._python.compiler
-        command = self._command(
-            ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
-            limits,
-            payload=json.dumps(payload).encode() + b"\n" + attachment,
-            zygote=zygote,
-        )
+        arguments = ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD)
+        command = self._command(arguments, limits, zygote, payload=json.dumps(payload).encode() + b"\n" + attachment)
         # One tester can serve many samples (`inside.serving`).
         if bytecode and is_repeatable and not problem.in_process:
             command = replace(command, uses_server=True)
@@ -207,7 +195,7 @@ class PythonVerifier:
         payload = json.dumps(suite_fields(*parts)).encode()
         arguments, limits = ("compile", PAYLOAD_FD, RESULT_FD), self._context.compile_limits()
         try:
-            compiled = self._run(self._command(arguments, limits, payload=payload, zygote=self._python.compiler))
+            compiled = self._run(self._command(arguments, limits, self._python.compiler, payload))
         except JudgeError:
             return b""
         return compiled.result if compiled.exit_code == 0 else b""
@@ -230,7 +218,8 @@ class PythonVerifier:
         """The command that runs `source` as a program, or that only parses it if `mode` is ``parse``."""
         files = {"main.py": source.encode("utf-8", "surrogatepass"), _PREAMBLE_FILE: (problem.preamble or "").encode()}
         arguments = (mode, RESULT_FD, "main.py", _PREAMBLE_FILE)
-        return self._command(arguments, self._limits(problem, source), files, zygote=self._zygote)
+        command = self._command(arguments, self._limits(problem, source), self._zygote)
+        return replace(command, files={**command.files, **files})
 
     def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
         runs_cases = bool(problem.cases) and problem.interactor is None
@@ -249,8 +238,8 @@ class PythonVerifier:
         try:
             if runs_cases:
                 batch = self.program_command(problem, source, "batch")
-                cases = BatchedCases(problem, source, batch, self._context.run, run)
-                return run_cases(problem, limits, cases, builder, checker_of(self._context, problem))
+                runs = run_in_batches(problem, source, batch, self._context.run, run)
+                return run_cases(problem, limits, runs, builder, checker_of(self._context, problem))
             run(Case("", ""))  # only parses the source
         except _SyntaxError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=str(error))
@@ -263,20 +252,14 @@ class PythonVerifier:
         return self._context.run_limits(problem, source, address_space=self._python.packages is None)
 
     def _command(
-        self,
-        arguments: tuple[str, ...],
-        limits: ResourceLimits,
-        files: Mapping[str, bytes] = _NO_FILES,
-        *,
-        zygote: Zygote | None,
-        payload: bytes | None = None,
+        self, arguments: tuple[str, ...], limits: ResourceLimits, zygote: Zygote | None, payload: bytes | None = None
     ) -> Command:
         return Command(
             argv=(*self._zygote.replaces, *arguments),
             read_only=self._python.read_only,
             env=self._python.env,
             limits=limits,
-            files={ARCHIVE: self._python.archive, **files},
+            files={ARCHIVE: self._python.archive},
             payload=payload,
             wants_result=True,
             zygote=zygote,
