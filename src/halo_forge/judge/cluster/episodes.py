@@ -11,28 +11,17 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Protocol, cast
+from typing import Any, cast
 
 from halo_forge.errors import Cancelled, HostLost, JudgeError, ToolchainError, first_line
-from halo_forge.judge.cluster.dispatch import ClusterVerifier, JudgeLost, RemoteJudge
-from halo_forge.judge.hosts.capacity import EpisodeCapacity
-from halo_forge.judge.hosts.concurrency import CommandSlots
+from halo_forge.judge.cluster.dispatch import ClusterVerifier, JudgeLost
+from halo_forge.judge.cluster.ray_process import RayJudgeProxy
 from halo_forge.judge.hosts.placing import HostHandle
 from halo_forge.types import Problem
 
 _log = logging.getLogger(__name__)
 
 _POLL_S = 0.1
-
-
-class HostingJudge(RemoteJudge, Protocol):
-    """A remote judge that also hosts the workspaces of episodes."""
-
-    capacity: EpisodeCapacity  # how many episodes it can keep open
-    slots: CommandSlots  # limits how many of their commands run at once
-
-    def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
-        """Call a method of the judge's `Host`, passing problems by id. Raises `JudgeLost` if the judge is lost."""
 
 
 class NodeHosts:
@@ -44,7 +33,7 @@ class NodeHosts:
         self._cancel = cancel
         self._waits_for_capacity = waits_for_capacity
         self._changed = threading.Condition()
-        self._open_episodes = Counter[HostingJudge]()
+        self._open_episodes = Counter[RayJudgeProxy]()
         self._commands_by_machine = Counter[str]()
         self._warned_machines: set[str] = set()
 
@@ -69,9 +58,9 @@ class NodeHosts:
                 self._open_episodes[judge] -= 1
                 self._changed.notify()
 
-    def _choose_judge(self) -> HostingJudge | None:
+    def _choose_judge(self) -> RayJudgeProxy | None:
         self._cluster.check_connection()
-        judges = cast(list[HostingJudge], self._cluster.usable_judges())
+        judges = cast(list[RayJudgeProxy], self._cluster.usable_judges())
         full_judges = [judge for judge in judges if self._open_episodes[judge] >= judge.capacity.episodes]
         for judge in full_judges:
             if judge.machine not in self._warned_machines:
@@ -85,7 +74,7 @@ class NodeHosts:
         free_judges = (judge for judge in judges if judge not in full_judges)
         return min(free_judges, key=lambda judge: self._open_episodes[judge] / judge.cpus, default=None)
 
-    def _call(self, judge: HostingJudge, method: str, *arguments: object) -> Any:
+    def _call(self, judge: RayJudgeProxy, method: str, *arguments: object) -> Any:
         # Send only a problem's id, because every node already has the problems.
         remote_arguments = (value.id if isinstance(value, Problem) else value for value in arguments)
         try:

@@ -58,7 +58,7 @@ class RayProcess:
             # Fetch the description now: the result needs it, and the cluster may be gone by then.
             self._description = self._description or self._child.call("description", cancel=self._cancel)
             while (judge_info := self._child.call("new_judge", cancel=self._cancel)) is not None:
-                yield _JudgeProxy(self._child, *judge_info)
+                yield RayJudgeProxy(self._child, *judge_info)
         except HostLost as error:
             raise ClusterLost(
                 f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
@@ -73,8 +73,8 @@ class RayProcess:
         self._child.close(_END_TIMEOUT_S)
 
 
-class _JudgeProxy:
-    """Forwards calls to a `RayJudge` in the child. It implements `halo_forge.judge.cluster.episodes.HostingJudge`."""
+class RayJudgeProxy:
+    """A `RemoteJudge` that also hosts the workspaces of episodes. It forwards calls to a `RayJudge` in the child."""
 
     def __init__(self, child: RemoteObject, number: int, machine: str, cpus: int) -> None:
         self._child = child
@@ -92,6 +92,7 @@ class _JudgeProxy:
         return list(self._call("judge", answers))
 
     def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
+        """Call a method of the judge's `Host`, passing problems by id. Raises `JudgeLost` if the judge is lost."""
         return self._call("call_host", method, *arguments, cancel=cancel)
 
     def is_reachable(self) -> bool | None:
