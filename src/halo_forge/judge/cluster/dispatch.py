@@ -64,13 +64,8 @@ class SampleToJudge(NamedTuple):
 class RemoteJudge(Protocol):
     """A process on another machine that judges batches of samples."""
 
-    @property
-    def machine(self) -> str:
-        """The name of the machine on which this judge runs."""
-
-    @property
-    def cpus(self) -> int:
-        """The number of CPUs of this judge, which is how many samples it judges at the same time."""
+    machine: str  # the name of the machine on which it runs
+    cpus: int  # its number of CPUs, which is how many samples it judges at the same time
 
     def open(self) -> str:
         """Prepare the judge for work, and return its sandbox tier (the kind of isolation, such as ``strict``).
