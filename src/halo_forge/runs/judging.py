@@ -187,10 +187,11 @@ def open_judging(
             return
         from halo_forge.judge.cluster.connect import open_cluster
         from halo_forge.judge.cluster.episodes import NodeHosts
-        from halo_forge.judge.cluster.node import NodeJob
+        from halo_forge.judge.cluster.node import Installation, NodeJob, installed_version
 
-        job = NodeJob(config, languages, reserves_cpus=not for_trainer)
-        with open_cluster(settings.cluster, opened, job, tools, problems, cancel, is_ray=settings.uses_ray) as cluster:
+        installation = Installation(installed_version(), tools, opened.packages)
+        job = NodeJob(config, languages, reserves_cpus=not for_trainer, installation=installation)
+        with open_cluster(settings.cluster, verifier, job, problems, cancel, is_ray=settings.uses_ray) as cluster:
             workers = cluster.workers if settings.workers is None else settings.workers
             nodes = NodeHosts(cluster, cancel, waits_for_capacity=not for_trainer) if settings.uses_ray else None
             yield replace(judging, verifier=cluster, cluster=cluster, nodes=nodes, workers=workers)

@@ -104,9 +104,9 @@ def test_a_setting_of_the_judge_reaches_other_processes_and_a_training(name: str
 
 @pytest.mark.parametrize("name", VERDICT_SETTINGS)
 def test_servers_are_refused_a_setting_that_requests_do_not_carry(name: str) -> None:
-    job = NodeJob(JudgeConfig(**changed(name)), frozenset())
+    job = NodeJob(JudgeConfig(**changed(name)), frozenset(), reserves_cpus=True, installation=Installation("1", {}))
     with pytest.raises(UserError, match=f"{option_of(name)} is not for servers"):
-        ServerCluster([], job, {}, Installation("1", {}, {}))
+        ServerCluster([], job, {})
     assert Judge(**changed(name))._config == job.config
 
 

@@ -3,48 +3,39 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 
 from halo_forge.judge.cluster.dispatch import Cluster, ClusterVerifier
-from halo_forge.judge.cluster.node import Installation, NodeJob, installed_version
+from halo_forge.judge.cluster.node import NodeJob
 from halo_forge.judge.cluster.ray_process import RayProcess
 from halo_forge.judge.cluster.servers import ServerCluster
 from halo_forge.models.remote.address import read_urls
 from halo_forge.problems.base import ProblemSet
-from halo_forge.tasks.opening import OpenJudge
+from halo_forge.verifiers.base import Verifier
 
 
 @contextmanager
 def open_cluster(
-    address: str,
-    local: OpenJudge,
-    job: NodeJob,
-    tools: Mapping[str, str],
-    problems: ProblemSet,
-    cancel: threading.Event,
-    *,
-    is_ray: bool,
+    address: str, local: Verifier, job: NodeJob, problems: ProblemSet, cancel: threading.Event, *, is_ray: bool
 ) -> Iterator[ClusterVerifier]:
     """Connect to the Ray cluster or the servers at `address`, and yield a verifier that judges on them.
 
     All machines judge with the same settings and tools as this one.
 
     Args:
-        local: the judge on this machine, which was opened with the job's configuration.
-        tools: the versions of the local compilers and interpreters for the job's languages.
+        local: the verifier on this machine, which was opened with the job's configuration.
 
     Raises:
         UserError: the cluster cannot be joined, or none of its machines can judge.
     """
-    local_installation = Installation(installed_version(), tools, local.packages)
     problems_by_id = {problem.id: problem for problem in problems.problems}
     with ExitStack() as stack:
         cluster: Cluster
         if not is_ray:
-            cluster = ServerCluster(read_urls(address, "--cluster"), job, problems_by_id, local_installation)
+            cluster = ServerCluster(read_urls(address, "--cluster"), job, problems_by_id)
         else:
-            cluster = stack.enter_context(closing(RayProcess(address, job, problems_by_id, local_installation, cancel)))
-        verifier = stack.enter_context(closing(ClusterVerifier(local.verifier, tools, cluster, cancel)))
+            cluster = stack.enter_context(closing(RayProcess(address, job, problems_by_id, cancel)))
+        verifier = stack.enter_context(closing(ClusterVerifier(local, job.installation.tools, cluster, cancel)))
         verifier.open()
         yield verifier

@@ -35,15 +35,6 @@ IDLE_COMMANDS_PER_CPU = 16  # allowed besides the active ones; Ray starts a thre
 
 
 @dataclass(frozen=True, slots=True)
-class NodeJob:
-    """What a run asks of every machine. The Python environment of `config` must be at the same path on all of them."""
-
-    config: JudgeConfig
-    languages: frozenset[Language]
-    reserves_cpus: bool = True  # whether Ray reserves the CPUs; a trainer's judges do not
-
-
-@dataclass(frozen=True, slots=True)
 class Installation:
     """The versions of halo-forge, tools and packages on a machine. Different versions may give different verdicts."""
 
@@ -64,6 +55,16 @@ class Installation:
             if ours[name] != theirs[name]:
                 return f"it has {name} {theirs[name]}, and this machine {ours[name]}"
         return None
+
+
+@dataclass(frozen=True, slots=True)
+class NodeJob:
+    """What a run asks of every machine. The Python environment of `config` must be at the same path on all of them."""
+
+    config: JudgeConfig
+    languages: frozenset[Language]
+    reserves_cpus: bool  # whether Ray reserves the CPUs; a trainer's judges do not
+    installation: Installation  # that of the run's own machine; a machine with a different one is left out
 
 
 @functools.cache

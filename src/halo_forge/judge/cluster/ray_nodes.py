@@ -26,7 +26,7 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
 from halo_forge.judge.cluster.dispatch import BATCHES_IN_FLIGHT, CpusBusy, JudgeLost, SampleToJudge
-from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, Installation, NodeJob, NodeJudge, NodeReport, report
+from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob, NodeJudge, NodeReport, report
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
 from halo_forge.types import JSONObject, Problem, Verdict
@@ -88,11 +88,9 @@ class _CpuGroup:
 class RayCluster:
     """Implements `dispatch.Cluster` for the Ray cluster to which `joined` has connected."""
 
-    def __init__(self, job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation) -> None:
-        """Machines whose installation differs from `local_installation` are left out."""
+    def __init__(self, job: NodeJob, problems: Mapping[str, Problem]) -> None:
         self.job = job
         self.problems = ray.put(problems)  # sent to each machine once
-        self.local_installation = local_installation
         self.in_use: set[_CpuGroup] = set()
 
     def new_judges(self) -> Iterator[RayJudge]:
@@ -140,7 +138,7 @@ class RayJudge:
             raise CpusBusy from error
         except RayError as error:
             raise JudgeLost(_last_line(error)) from error
-        if (difference := self._cluster.local_installation.difference(installation)) is not None:
+        if (difference := self._cluster.job.installation.difference(installation)) is not None:
             ray.kill(self._actor)
             raise ToolchainError(difference)
         return str(tier), capacity

@@ -19,7 +19,7 @@ from typing import Any
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
 from halo_forge.judge.cluster.dispatch import Cluster, CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
-from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, Installation, NodeJob
+from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
@@ -40,18 +40,11 @@ def import_ray_nodes() -> ModuleType:
 class RayProcess:
     """Implements `dispatch.Cluster`. Its first call raises `UserError` if Ray can't be joined."""
 
-    def __init__(
-        self,
-        address: str,
-        job: NodeJob,
-        problems: Mapping[str, Problem],
-        local_installation: Installation,
-        cancel: threading.Event,
-    ) -> None:
+    def __init__(self, address: str, job: NodeJob, problems: Mapping[str, Problem], cancel: threading.Event) -> None:
         self._address = address
         self._cancel = cancel
         self._description: JSONObject | None = None
-        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems, local_installation)
+        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems)
 
     def new_judges(self) -> Iterator[RemoteJudge]:
         try:
@@ -146,10 +139,8 @@ class _JudgeRegistry:
 
 
 @contextmanager
-def open_client(
-    address: str, job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation
-) -> Iterator[_JudgeRegistry]:
+def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem]) -> Iterator[_JudgeRegistry]:
     """Connect to the cluster. This runs in the child process."""
     ray_nodes = import_ray_nodes()
     with ray_nodes.joined(address):
-        yield _JudgeRegistry(ray_nodes.RayCluster(job, problems, local_installation))
+        yield _JudgeRegistry(ray_nodes.RayCluster(job, problems))

@@ -35,10 +35,8 @@ _KEEP_ALIVE = (  # a machine that is switched off is noticed after 20 s
 class ServerCluster:
     """Implements `dispatch.Cluster` for the ``halo-forge serve`` servers at the given addresses."""
 
-    def __init__(
-        self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation
-    ) -> None:
-        """Raise `UserError` for settings that servers can't apply. Servers with another installation are left out."""
+    def __init__(self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem]) -> None:
+        """Raise `UserError` for settings that servers can't apply."""
         config = job.config
         option = "--unsafe" if config.unsafe else _unsupported_option(config.changed())
         if option is not None:
@@ -50,8 +48,7 @@ class ServerCluster:
         if sendable_limits != limits:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
         self.problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
-        self.languages = job.languages
-        self.local_installation = local_installation
+        self.job = job
         self.unused_addresses = set(addresses)  # a closed judge adds its address again, to be reconnected
 
     def new_judges(self) -> Iterator[ServerJudge]:
@@ -81,11 +78,11 @@ class ServerJudge:
 
     def open(self) -> str:
         """Check that the server can judge this run, and return the tier of its sandbox."""
-        response = self._post("/tools", {"languages": sorted(self._cluster.languages)})
+        response = self._post("/tools", {"languages": sorted(self._cluster.job.languages)})
         if response.is_error:
             raise self._close_with_error(f"it refuses: {response.text}")
         server = response.json()
-        difference = self._cluster.local_installation.difference(Installation(**server["installation"]))
+        difference = self._cluster.job.installation.difference(Installation(**server["installation"]))
         if difference is not None:
             raise self._close_with_error(difference)
         if (option := _unsupported_option(server["settings"])) is not None:
