@@ -10,6 +10,7 @@ reserve no CPUs, because each process of the trainer starts its own judges.
 
 from __future__ import annotations
 
+import itertools
 import logging
 import random
 import signal
@@ -86,20 +87,37 @@ class _CpuGroup:
 
 
 class RayCluster:
-    """Implements `dispatch.Cluster` for the Ray cluster to which `joined` has connected."""
+    """The judges on the cluster to which `joined` has connected. `ray_process` refers to them by number."""
 
     def __init__(self, job: NodeJob, problems: Mapping[str, Problem]) -> None:
         self.job = job
         self.problems = ray.put(problems)  # sent to each machine once
-        self.in_use: set[_CpuGroup] = set()
+        self._numbers = itertools.count()
+        self._judges: dict[int, RayJudge] = {}
 
-    def new_judges(self) -> Iterator[RayJudge]:
-        groups = list(_cpu_groups())
-        random.shuffle(groups)  # other runs may use the same cluster, and would all start with the first CPUs
-        for group in groups:
-            if group not in self.in_use:
-                self.in_use.add(group)
-                yield RayJudge(group, self)
+    def new_judge(self) -> tuple[int, str, int] | None:
+        """Start a judge, and return its number, its machine and its CPUs; ``None`` if all CPUs have a judge."""
+        in_use = {judge.group for judge in self._judges.copy().values()}  # other threads close judges
+        free_groups = [group for group in _cpu_groups() if group not in in_use]
+        if not free_groups:
+            return None
+        group = random.choice(free_groups)  # other runs may use the same cluster, and would all take the first CPUs
+        number = next(self._numbers)
+        self._judges[number] = RayJudge(group, self)
+        return number, group.machine, group.cpus
+
+    def call_judge(self, number: int, method: str, *arguments: object) -> Any:
+        """Call a judge's method. `JudgeLost` and `CpusBusy` are returned, as `RemoteObject` would convert them."""
+        if (judge := self._judges.get(number)) is None:
+            return JudgeLost("it was closed")
+        try:
+            return getattr(judge, method)(*arguments)
+        except (JudgeLost, CpusBusy) as error:
+            return error
+
+    def close_judge(self, number: int) -> None:
+        if (judge := self._judges.pop(number, None)) is not None:
+            judge.close()
 
     def description(self) -> JSONObject:
         return {"ray": ray.__version__}
@@ -109,11 +127,8 @@ class RayJudge:
     """A `NodeJudge` on one node of the cluster. A run uses it through `halo_forge.judge.cluster.ray_process`."""
 
     def __init__(self, group: _CpuGroup, cluster: RayCluster) -> None:
-        self._group = group
+        self.group = group
         self._cluster = cluster
-        self.machine = group.machine
-        self.cpus = group.cpus
-        self._open_arguments = (cluster.job, cluster.problems, group.cpus)
         max_commands = (COMMANDS_PER_CPU + IDLE_COMMANDS_PER_CPU) * group.cpus
         options = {
             "num_cpus": group.cpus if cluster.job.reserves_cpus else 0,
@@ -128,7 +143,8 @@ class RayJudge:
         """Prepare this Ray actor for judging, and return the tier of its sandbox and its capacity for episodes."""
         try:
             ray.get(self._actor.ping.remote(), timeout=_START_TIMEOUT_S)
-            installation, tier, capacity = ray.get(self._actor.open.remote(*self._open_arguments))
+            opening = self._actor.open.remote(self._cluster.job, self._cluster.problems, self.group.cpus)
+            installation, tier, capacity = ray.get(opening)
         except RayTaskError as error:
             ray.kill(self._actor)
             if isinstance(error.cause, HaloForgeError):
@@ -173,7 +189,6 @@ class RayJudge:
         if ray.is_initialized():
             with suppress(RayError):
                 ray.kill(self._actor)
-        self._cluster.in_use.discard(self._group)
 
 
 def reports() -> Iterator[tuple[str, int, NodeReport | str]]:

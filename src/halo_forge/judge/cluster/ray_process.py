@@ -6,7 +6,6 @@ This way only the child exits, and the run can report what happened.
 
 from __future__ import annotations
 
-import itertools
 import os
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,7 +17,7 @@ from typing import Any
 
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
-from halo_forge.judge.cluster.dispatch import Cluster, CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
+from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
 from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.concurrency import CommandSlots
@@ -108,39 +107,9 @@ class RayJudgeProxy:
         return value
 
 
-class _JudgeRegistry:
-    """Lives in the child process and holds the judges, which the parent refers to by number."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.description = cluster.description
-        self._cluster = cluster
-        self._numbers = itertools.count()
-        self._judges: dict[int, RemoteJudge] = {}
-
-    def new_judge(self) -> tuple[int, str, int] | None:
-        if (judge := next(iter(self._cluster.new_judges()), None)) is None:
-            return None
-        number = next(self._numbers)
-        self._judges[number] = judge
-        return number, judge.machine, judge.cpus
-
-    def call_judge(self, number: int, method: str, *arguments: object) -> Any:
-        """Call a judge's method. `JudgeLost` and `CpusBusy` are returned, as `RemoteObject` would convert them."""
-        if (judge := self._judges.get(number)) is None:
-            return JudgeLost("it was closed")
-        try:
-            return getattr(judge, method)(*arguments)
-        except (JudgeLost, CpusBusy) as error:
-            return error
-
-    def close_judge(self, number: int) -> None:
-        if (judge := self._judges.pop(number, None)) is not None:
-            judge.close()
-
-
 @contextmanager
-def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem]) -> Iterator[_JudgeRegistry]:
-    """Connect to the cluster. This runs in the child process."""
+def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem]) -> Iterator[object]:
+    """Connect to the cluster, and yield its `RayCluster`. This runs in the child process."""
     ray_nodes = import_ray_nodes()
     with ray_nodes.joined(address):
-        yield _JudgeRegistry(ray_nodes.RayCluster(job, problems))
+        yield ray_nodes.RayCluster(job, problems)
