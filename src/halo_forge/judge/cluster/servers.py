@@ -149,6 +149,5 @@ def _with_explicit_limits(problem: Problem, run_limits: Limits) -> Problem:
     own, defaults = problem.limits, kind_of(problem).limits(run_limits)
     if defaults is None:
         return problem
-    cpu_s = defaults.cpu_s if own.cpu_s is None else own.cpu_s
-    memory_mb = defaults.memory_mb if own.memory_mb is None else own.memory_mb
-    return replace(problem, limits=replace(own, cpu_s=cpu_s, memory_mb=memory_mb))
+    limits = own.apply(defaults)
+    return replace(problem, limits=replace(own, cpu_s=limits.cpu_s, memory_mb=limits.memory_mb))
