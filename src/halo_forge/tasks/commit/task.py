@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, TaskContext
 from halo_forge.tasks.commit.installed_packages import commit_of
 from halo_forge.tasks.commit.verifier import CommitVerifier
-from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.project.task import ProjectTask, visible_files
 from halo_forge.tasks.project.verifier import project_limits, project_of
 from halo_forge.tasks.workspaces import open_tree
@@ -37,10 +34,6 @@ class CommitTask(ProjectTask):
         tree = Tree({**visible.files, **earlier_tests.files}, visible.executable | earlier_tests.executable)
         environment = self._verifier.environments.for_workspace(project, self._verifier.dependencies(problem), path)
         return open_tree(self._context, problem, tree, path, environment)
-
-    def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
-        for problem in problems:
-            yield from self._verifier.dependencies(problem)
 
 
 KIND = Kind(
