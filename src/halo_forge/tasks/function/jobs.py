@@ -15,16 +15,15 @@ from typing import Any
 
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
-from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.project.command import archive, tree_archive
+from halo_forge.tasks.project.verifier import project_limits, tree_limits
 from halo_forge.types import Execution, JSONObject
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter
 from halo_forge.verifiers.python.shipped import ARCHIVE, START
 
-_TMP_MB = 1024  # in addition to the size of the project's files
 # tests/…, test_a.py, a_test.py, tests.py, conftest.py
 _TEST_FILE = re.compile(r"(?:^|/)(?:tests?/|(?:test_[^/]*|[^/]*_test|tests|conftest)\.py$)")
 
@@ -51,14 +50,9 @@ class Checkout:
 
     def limits(self, cpu_s: float, memory_mb: int | None = None) -> ResourceLimits:
         """The limits of a job. The default memory is the compile limit or the run limit, whichever is higher."""
-        compile_limits = self.context.compile_limits()
-        return replace(
-            compile_limits,
-            cpu_s=cpu_s,
-            memory_mb=max(compile_limits.memory_mb, self.context.limits.memory_mb) if memory_mb is None else memory_mb,
-            tmp_mb=_TMP_MB + sum(map(len, self.tree.files.values())) // MEBIBYTE,
-            address_space=False,
-        )
+        if memory_mb is None:
+            memory_mb = project_limits(self.context.limits).memory_mb
+        return tree_limits(self.context, self.tree, cpu_s, memory_mb)
 
     def command(self, job: str, limits: ResourceLimits, project: Project | None = None, **payload: object) -> Command:
         """The command for a job on the whole tree, or on the `project` of a problem."""

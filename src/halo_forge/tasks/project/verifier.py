@@ -34,7 +34,7 @@ from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_v
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.workspaces import tool_variables
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.types.project import Project
+from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.frameworks import messages
@@ -282,16 +282,8 @@ class ProjectVerifier:
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         limits = problem.limits.apply(project_limits(self._context.limits))
-        compile_limits = self._context.compile_limits()
-        tree_mb = sum(map(len, project_of(problem).tree.files.values())) // MEBIBYTE
-        return replace(
-            compile_limits,
-            cpu_s=limits.cpu_s,
-            memory_mb=limits.memory_mb,
-            processes=compile_limits.processes if problem.limits.processes is None else problem.limits.processes,
-            tmp_mb=_TMP_MB + tree_mb,
-            address_space=False,
-        )
+        resources = tree_limits(self._context, project_of(problem).tree, limits.cpu_s, limits.memory_mb)
+        return resources if problem.limits.processes is None else replace(resources, processes=problem.limits.processes)
 
 
 def _with_node_modules(project: Project) -> Project:
@@ -316,6 +308,12 @@ def project_limits(run_limits: Limits) -> Limits:
     """The limits for building and testing a project together, given the run's limits for a single program."""
     memory_mb = max(run_limits.compile_memory_mb, run_limits.memory_mb)
     return replace(run_limits, cpu_s=_BUILD_AND_TEST_S + run_limits.cpu_s, memory_mb=memory_mb)
+
+
+def tree_limits(context: JudgeContext, tree: Tree, cpu_s: float, memory_mb: int) -> ResourceLimits:
+    """The limits of a command that unpacks and tests `tree`. Those that are not given are a compiler's."""
+    tmp_mb = _TMP_MB + sum(map(len, tree.files.values())) // MEBIBYTE
+    return replace(context.compile_limits(), cpu_s=cpu_s, memory_mb=memory_mb, tmp_mb=tmp_mb, address_space=False)
 
 
 def project_of(problem: Problem) -> Project:
