@@ -11,6 +11,7 @@ import os
 import sys
 import tempfile
 import textwrap
+from abc import ABC, abstractmethod
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -33,8 +34,37 @@ _CUT_OFF_DATE = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were
 _ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}
 
 
+class CondaPrefix(ABC):
+    """An entry of the cache into which `halo_forge.tasks.swe_bench.build` installs packages."""
+
+    @property
+    @abstractmethod
+    def directory(self) -> Path: ...
+
+    @property
+    def is_built(self) -> bool:
+        return cache.is_complete(self.directory)
+
+    def left_out(self) -> list[str]:
+        """The packages that could not be installed."""
+        names: list[str] = json.loads((self.directory / LEFT_OUT_FILE).read_bytes())
+        return names
+
+    def _build(self, packages: object, what: str, tick: Tick) -> None:
+        def fill(directory: Path) -> None:
+            require_rattler()
+            # Use a child process, because killing halo-forge has to stop pip too, and rattler can't be interrupted.
+            command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
+            child = run_child(command, tick, stdin=json.dumps(packages).encode())
+            if child.returncode != 0:
+                raise DependencyError(f"{what} can't be built: {shorten_line(last_line(child.stderr))}")
+
+        cache.ensure(self.directory, fill, tick)
+        cache.hold(self.directory)
+
+
 @dataclass(frozen=True, slots=True)
-class InstanceEnvironment:
+class InstanceEnvironment(CondaPrefix):
     """The environment for some pins, whether it is built or not."""
 
     pins: Pins
@@ -81,10 +111,6 @@ class InstanceEnvironment:
         """Packages that are not pinned must be older than this, so that a new release changes no verdict."""
         return _CUT_OFF_DATE if self.pins.is_trusted else None
 
-    @property
-    def is_built(self) -> bool:
-        return cache.is_complete(self.directory)
-
     def build(self, tick: Tick) -> None:
         """Build the environment unless it is built, and keep it in the cache while this process runs.
 
@@ -92,13 +118,7 @@ class InstanceEnvironment:
             DependencyError: its packages are not available.
             UserError: the cache can't be written, or the extra ``swe-bench`` is not installed.
         """
-        what = f"the environment ({self.version})"
-        cache.ensure(self.directory, lambda directory: build_in_child(directory, asdict(self.pins), what, tick), tick)
-        cache.hold(self.directory)
-
-    def left_out(self) -> list[str]:
-        """The pinned Python packages that could not be installed."""
-        return read_left_out(self.directory)
+        self._build(asdict(self.pins), f"the environment ({self.version})", tick)
 
     def fetch_wheels(self, requirement: str, repository: str, tick: Tick) -> None:
         """Download a package and what it needs into `wheels`, in the pinned versions if possible. No code of it runs.
@@ -129,25 +149,9 @@ class InstanceEnvironment:
                 os.replace(wheel, self.wheels / wheel.name)  # atomic, so no other process sees a partial file
 
 
-def build_in_child(directory: Path, packages: object, what: str, tick: Tick) -> None:
-    """Let `halo_forge.tasks.swe_bench.build` install `packages`. Raises `DependencyError`, which names `what`."""
-    require_rattler()
-    # Use a child process, because killing halo-forge has to stop pip too, and rattler can't be interrupted.
-    command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
-    child = run_child(command, tick, stdin=json.dumps(packages).encode())
-    if child.returncode != 0:
-        raise DependencyError(f"{what} can't be built: {shorten_line(last_line(child.stderr))}")
-
-
 def shorten_line(line: str) -> str:
     """Shorten a line of another program's output between words, so that no URL or path is left incomplete."""
     return textwrap.shorten(line, _LONGEST_LINE, placeholder=" …", break_on_hyphens=False)
-
-
-def read_left_out(directory: Path) -> list[str]:
-    """The packages that `build_in_child` could not install in this directory."""
-    names: list[str] = json.loads((directory / LEFT_OUT_FILE).read_bytes())
-    return names
 
 
 def require_rattler() -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import Tick
-from halo_forge.tasks.swe_bench.environments import build_in_child, read_left_out
+from halo_forge.tasks.swe_bench.environments import CondaPrefix
 
 # The release of Ubuntu 22.04, which the official images have. Old projects don't compile with newer libraries.
 CUT_OFF = datetime(2022, 4, 21, tzinfo=UTC)
@@ -25,7 +25,7 @@ _TEX = re.compile(r"texlive(?:-.+)?|cm-super|dvipng")  # conda-forge has none of
 
 
 @dataclass(frozen=True, slots=True)
-class SystemPackages:
+class SystemPackages(CondaPrefix):
     """Some of Ubuntu's packages, whether they are installed or not."""
 
     names: tuple[str, ...]
@@ -46,19 +46,9 @@ class SystemPackages:
     def directory(self) -> Path:
         return cache.entry("system", (_FORMAT, self.names))
 
-    @property
-    def is_built(self) -> bool:
-        return cache.is_complete(self.directory)
-
     def build(self, tick: Tick) -> None:
         """Install the packages unless that is done. Raises like `InstanceEnvironment.build`."""
-        what = f"the system packages ({', '.join(self.obtainable)})"
-        cache.ensure(self.directory, lambda directory: build_in_child(directory, self.names, what, tick), tick)
-        cache.hold(self.directory)
-
-    def left_out(self) -> list[str]:
-        """The packages that conda-forge does not have."""
-        return read_left_out(self.directory)
+        self._build(self.names, f"the system packages ({', '.join(self.obtainable)})", tick)
 
 
 def conda_names(name: str) -> list[str]:
