@@ -25,7 +25,6 @@ from halo_forge.tasks.swe_bench.clones import Tick
 from halo_forge.tasks.swe_bench.recipes import Pins, own_package
 
 LAYER_VARIABLE = "SWE_LAYER"  # enter.sh sets it
-NAME_PREFIX = "environment "
 LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it whenever `build` would produce a different environment from the same pins
 _LONGEST_LINE = 500  # characters
@@ -92,19 +91,15 @@ class InstanceEnvironment(CondaPrefix):
         return self.directory / "wheels"
 
     @property
-    def packages(self) -> int:
-        """The number of pinned packages."""
-        return len(self.pins.conda) + len(self.pins.libraries) + len(self.pins.pip)
-
-    @property
     def name(self) -> str:
         """The name under which a run records this environment, in the setting ``tools``."""
-        return f"{NAME_PREFIX}{short_digest(self.pins.key)}"
+        return f"environment {short_digest(self.pins.key)}"
 
     @property
     def version(self) -> str:
         """The version that a run records for this environment."""
-        return f"python {self.pins.python}, {self.packages} pins, build {_FORMAT}"
+        count = len(self.pins.conda) + len(self.pins.libraries) + len(self.pins.pip)
+        return f"python {self.pins.python}, {count} pins, build {_FORMAT}"
 
     @property
     def cut_off(self) -> datetime | None:
