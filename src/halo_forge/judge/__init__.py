@@ -12,9 +12,9 @@ import os
 import shlex
 import threading
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, wait
-from contextlib import contextmanager, suppress
+from contextlib import closing, suppress
 from typing import Any, NamedTuple
 from weakref import WeakSet
 
@@ -151,13 +151,11 @@ class Judge:
 
         Answers that are not judged within `deadline_s` seconds are stopped and get no verdict (`judge_error`).
         """
-        deadline = _monotonic_deadline(deadline_s)
-        futures: dict[Future[Verdict], str] = {}
-        with _cancel_on_exit(futures):
+        with closing(_Batch(deadline_s)) as batch:
             for future, problem_id in self._submit_all(answers, problems):
-                futures[future] = problem_id
-            wait(futures, _seconds_until(deadline))
-        return _collect_verdicts(futures, deadline_s)
+                batch.futures[future] = problem_id
+            wait(batch.futures, batch.seconds_left())
+        return batch.verdicts()
 
     async def abatch(
         self,
@@ -167,16 +165,14 @@ class Judge:
         deadline_s: float | None = None,
     ) -> list[Verdict]:
         """Like `batch`, without blocking the event loop. Cancelling it ends the programs."""
-        deadline = _monotonic_deadline(deadline_s)
-        futures: dict[Future[Verdict], str] = {}
-        with _cancel_on_exit(futures):
+        with closing(_Batch(deadline_s)) as batch:
             for future, problem_id in self._submit_all(answers, problems):
-                futures[future] = problem_id
+                batch.futures[future] = problem_id
                 await asyncio.sleep(0)  # let other tasks run
             with suppress(TimeoutError):
-                async with asyncio.timeout(_seconds_until(deadline)):
-                    await asyncio.gather(*map(asyncio.wrap_future, futures), return_exceptions=True)
-        return _collect_verdicts(futures, deadline_s)
+                async with asyncio.timeout(batch.seconds_left()):
+                    await asyncio.gather(*map(asyncio.wrap_future, batch.futures), return_exceptions=True)
+        return batch.verdicts()
 
     def _submit_all(
         self, answers: Iterable[str], problems: Iterable[Mapping[str, Any] | Problem]
@@ -249,29 +245,27 @@ def _forget_processes() -> None:
         judge._after_fork()
 
 
-@contextmanager
-def _cancel_on_exit(futures: Collection[Future[Verdict]]) -> Iterator[None]:
-    """Cancel all pending futures when the context ends. After a deadline, an error or Ctrl-C, nobody waits for them."""
-    try:
-        yield
-    finally:
-        for future in futures:
+class _Batch:
+    """The answers of one call of `Judge.batch`, and its deadline."""
+
+    def __init__(self, deadline_s: float | None) -> None:
+        self.futures: dict[Future[Verdict], str] = {}  # in order, each with the id of its problem
+        self._deadline_s = deadline_s
+        self._started = time.monotonic()
+
+    def seconds_left(self) -> float | None:
+        return None if self._deadline_s is None else max(0.0, self._started + self._deadline_s - time.monotonic())
+
+    def close(self) -> None:
+        """Cancel all pending futures. After a deadline, an error or Ctrl-C, nobody waits for them."""
+        for future in self.futures:
             future.cancel()
 
-
-def _monotonic_deadline(deadline_s: float | None) -> float | None:
-    return None if deadline_s is None else time.monotonic() + deadline_s
-
-
-def _seconds_until(deadline: float | None) -> float | None:
-    return None if deadline is None else max(0.0, deadline - time.monotonic())
-
-
-def _collect_verdicts(futures: Mapping[Future[Verdict], str], deadline_s: float | None) -> list[Verdict]:
-    """The verdicts in order, with a judge error for each cancelled future. `futures` maps futures to problem ids."""
-    timeout_detail = f"not judged within {deadline_s} s"
-    with reword_options_in_errors(_KEYWORDS):
-        return [
-            no_verdict(problem_id, timeout_detail) if future.cancelled() else future.result()
-            for future, problem_id in futures.items()
-        ]
+    def verdicts(self) -> list[Verdict]:
+        """The verdicts in order, with a judge error for each cancelled future."""
+        timeout_detail = f"not judged within {self._deadline_s} s"
+        with reword_options_in_errors(_KEYWORDS):
+            return [
+                no_verdict(problem_id, timeout_detail) if future.cancelled() else future.result()
+                for future, problem_id in self.futures.items()
+            ]
