@@ -16,6 +16,7 @@ from halo_forge._util.download import unpack
 from halo_forge.errors import last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, short_digest
+from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
 from halo_forge.types import Execution, Language
 from halo_forge.types.project import Project, Tree
@@ -47,8 +48,7 @@ def setup_of(
     """
     declared = project.dependencies
     assert declared.setup is not None
-    files = {path: str(project.text(path)).encode(errors="surrogateescape") for path in declared.setup_files}
-    tree = Tree(files, project.tree.executable & files.keys())
+    tree = files_of(project, declared.setup_files)
     package_versions = tuple((package.name, package.installed_version()) for package in packages)
     key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), package_versions)
     build = partial(_build, declared.setup, tree, run)

@@ -77,8 +77,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
 
 
 def _build(path: Path, fill: Callable[[Path], None]) -> None:
-    with suppress(FileNotFoundError):
-        (path / SIZE_FILE).unlink()  # mark it incomplete first, in case this process is killed midway
+    (path / SIZE_FILE).unlink(missing_ok=True)  # mark it incomplete first, in case this process is killed midway
     shutil.rmtree(path, ignore_errors=True)
     path.mkdir(parents=True, exist_ok=True)
     lock = lock_directory(path)

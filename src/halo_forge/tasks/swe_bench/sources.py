@@ -45,7 +45,6 @@ class Sources:
         self._clone = clone
         self._commit = commit
         self._scratch = scratch
-        self._may_download = may_download
         self._archives = Archives(clone.repository, clone.tick, may_download, is_public)
         self._is_pinned = partial(is_pinned, clone, commit)
         self._tried_submodules = False
@@ -73,7 +72,7 @@ class Sources:
     def _add_submodules_of(self, parent: Clone, parent_commit: str, prefix: str) -> None:
         for path, url, commit in _submodules(parent, parent_commit):
             try:
-                if not self._may_download:
+                if not self._archives.may_download:
                     raise DependencyError(NOT_FOR_CLIENTS)
                 clone = open_clone(_repository_at(url, parent.repository), parent.tick)
                 clone.require(commit)
