@@ -6,7 +6,6 @@ This way only the child exits, and the run can report what happened.
 
 from __future__ import annotations
 
-import itertools
 import os
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,8 +17,8 @@ from typing import Any
 
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
-from halo_forge.judge.cluster.dispatch import Cluster, CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
-from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, Installation, NodeJob
+from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
+from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
@@ -40,25 +39,18 @@ def import_ray_nodes() -> ModuleType:
 class RayProcess:
     """Implements `dispatch.Cluster`. Its first call raises `UserError` if Ray can't be joined."""
 
-    def __init__(
-        self,
-        address: str,
-        job: NodeJob,
-        problems: Mapping[str, Problem],
-        local_installation: Installation,
-        cancel: threading.Event,
-    ) -> None:
+    def __init__(self, address: str, job: NodeJob, problems: Mapping[str, Problem], cancel: threading.Event) -> None:
         self._address = address
         self._cancel = cancel
         self._description: JSONObject | None = None
-        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems, local_installation)
+        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems)
 
     def new_judges(self) -> Iterator[RemoteJudge]:
         try:
             # Fetch the description now: the result needs it, and the cluster may be gone by then.
             self._description = self._description or self._child.call("description", cancel=self._cancel)
             while (judge_info := self._child.call("new_judge", cancel=self._cancel)) is not None:
-                yield _JudgeProxy(self._child, *judge_info)
+                yield RayJudgeProxy(self._child, *judge_info)
         except HostLost as error:
             raise ClusterLost(
                 f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
@@ -73,8 +65,8 @@ class RayProcess:
         self._child.close(_END_TIMEOUT_S)
 
 
-class _JudgeProxy:
-    """Forwards calls to a `RayJudge` in the child. It implements `halo_forge.judge.cluster.episodes.HostingJudge`."""
+class RayJudgeProxy:
+    """A `RemoteJudge` that also hosts the workspaces of episodes. It forwards calls to a `RayJudge` in the child."""
 
     def __init__(self, child: RemoteObject, number: int, machine: str, cpus: int) -> None:
         self._child = child
@@ -92,6 +84,7 @@ class _JudgeProxy:
         return list(self._call("judge", answers))
 
     def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
+        """Call a method of the judge's `Host`, passing problems by id. Raises `JudgeLost` if the judge is lost."""
         return self._call("call_host", method, *arguments, cancel=cancel)
 
     def is_reachable(self) -> bool | None:
@@ -114,41 +107,9 @@ class _JudgeProxy:
         return value
 
 
-class _JudgeRegistry:
-    """Lives in the child process and holds the judges, which the parent refers to by number."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.description = cluster.description
-        self._cluster = cluster
-        self._numbers = itertools.count()
-        self._judges: dict[int, RemoteJudge] = {}
-
-    def new_judge(self) -> tuple[int, str, int] | None:
-        if (judge := next(iter(self._cluster.new_judges()), None)) is None:
-            return None
-        number = next(self._numbers)
-        self._judges[number] = judge
-        return number, judge.machine, judge.cpus
-
-    def call_judge(self, number: int, method: str, *arguments: object) -> Any:
-        """Call a judge's method. `JudgeLost` and `CpusBusy` are returned, as `RemoteObject` would convert them."""
-        if (judge := self._judges.get(number)) is None:
-            return JudgeLost("it was closed")
-        try:
-            return getattr(judge, method)(*arguments)
-        except (JudgeLost, CpusBusy) as error:
-            return error
-
-    def close_judge(self, number: int) -> None:
-        if (judge := self._judges.pop(number, None)) is not None:
-            judge.close()
-
-
 @contextmanager
-def open_client(
-    address: str, job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation
-) -> Iterator[_JudgeRegistry]:
-    """Connect to the cluster. This runs in the child process."""
+def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem]) -> Iterator[object]:
+    """Connect to the cluster, and yield its `RayCluster`. This runs in the child process."""
     ray_nodes = import_ray_nodes()
     with ray_nodes.joined(address):
-        yield _JudgeRegistry(ray_nodes.RayCluster(job, problems, local_installation))
+        yield ray_nodes.RayCluster(job, problems)
