@@ -18,8 +18,12 @@ _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before
 _MAX_REASON_CHARS = 200
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
 _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
-# Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):", "# package".
-_UNINFORMATIVE_LINE = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$|# ")
+_EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
+# Lines that say where and not why: indented or empty ones, "Traceback (…):", "# package", "main.js:1",
+# "case 1 of 3: exit status 1" and "test_a: failed".
+_UNINFORMATIVE_LINE = re.compile(
+    r"\s|$|.*[:,]$|# |\S+:\d+$|(case \d+ of \d+: )?(exit status \d+|ended by SIGABRT)$|.*: (failed|did not run)$"
+)
 _EXCEPTION = re.compile(r"^\w*Error: .*", re.MULTILINE)  # warnings, or Node's place and source line, may precede it
 
 _REASON_AND_ADVICE = {
@@ -140,6 +144,6 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
 
 
 def _normalized(reason: str, entry_point: str | None) -> str:
-    """The reason without names and numbers, so that it is equal for different programs."""
+    """The reason without names and numbers, so that it is equal for different programs. An exception's type stays."""
     without_name = reason if entry_point is None else re.sub(rf"\b{re.escape(entry_point)}\b", "…", reason)
-    return _PATH_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name))
+    return _PATH_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name)) + "".join(_EXCEPTION_TYPE.findall(reason))

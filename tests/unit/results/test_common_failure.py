@@ -117,6 +117,10 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
     [
         ("# command-line-arguments\n./main.go:{line}:2: ", "declared and not used: x", "missing return"),
         ("exit status 1\n/tmp/main.js:{line}\nf();\n^\n\n", "ReferenceError: f is not defined", "RangeError: too deep"),
+        ('Exception in thread "main" java.lang.', "StackOverflowError", "NullPointerException"),
+        ("ended by SIGABRT\nterminate called after throwing an instance of ", "'std::bad_alloc'", "'std::bad_cast'"),
+        ("1 of 2 tests did not pass:\na.T{line}: did not run\n\n", "panic: nil map", "panic: divide by zero"),
+        ("exit status 1\n\n/tmp/main.js:{line}\n", "throw null", "throw undefined"),
     ],
 )
 def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) -> None:
