@@ -71,8 +71,8 @@ _PYTHON_SYNTAX = _FunctionSyntax(
     filler=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
     end=re.compile(r"\Z|```|(?<=\n)\S"),  # the end of the text, a code fence, or an unindented line
 )
-_BRACE_SYNTAX = _FunctionSyntax(
-    signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*\{"),  # (int a) const {
+_BRACE_SYNTAX = _FunctionSyntax(  # the braces of Go's type interface{} are no body
+    signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*(?<!interface)\{"),  # (int a) const {
     filler=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
     end=re.compile(r"\Z|```|\}"),
 )

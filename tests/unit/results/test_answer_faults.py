@@ -18,6 +18,7 @@ from halo_forge.version import PROMPT_REVISION
 STUB = 'def f(x: int) -> int:\n    """Return x.\n\n    >>> f(1)\n    1\n    """\n'
 CODE = Problem("p", STUB, Language.PYTHON, tests="assert f(1)", entry_point="f", prompt_is_code=True)
 CPP = Problem("p", "int f(int x) {\n", Language.CPP, tests="}", entry_point="f", prompt_is_code=True)
+GO = Problem("p", "Write f.", Language.GO, tests="func TestF() {}", entry_point="f")
 PROSE = Problem("p", "Write a program that prints the first ten primes, one on a line.", Language.CPP)
 COMPLETION, CUT = {"form": SampleForm.COMPLETION}, {"finish_reason": FinishReason.LENGTH}
 LOOP = "".join(f"    # The {number}th element is the largest one.\n" for number in range(30))
@@ -43,6 +44,7 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (Problem("p", "# Print 1.\n", Language.PYTHON, prompt_is_code=True), "\nprint(2)\n", COMPLETION, None),
         (CPP, "```cpp\nint f(int x) {\n    // Your code here\n}\n```", {}, AnswerFault.NO_BODY),
         (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
+        (GO, "```go\nfunc f(x int) []interface{} {\n    return nil\n}\n```", {}, None),
         (CODE, LOOP, CUT, AnswerFault.LOOPS),
         (CODE, LOOP, {}, None),
         (CODE, COMPLETE_FUNCTION.format(language="Python", code=STUB), {}, AnswerFault.REPEATS_PROMPT),
