@@ -224,19 +224,22 @@ class Scope:
     def of(self, judged: Iterable[JudgedSample], *, timed: bool = True) -> Iterator[JudgedSample]:
         """Yield the samples of `judged` that are in this scope, as if the run had no others.
 
-        If the first sample with some program is out of scope, the next such sample is no longer marked as a duplicate.
+        If the first sample with some program is out of scope, or was removed to be generated again, the next such
+        sample is no longer marked as a duplicate.
 
         Args:
             timed: keep the samples' times. The times of a subset mean nothing if other samples were generated in
                 between.
         """
+        earlier = SampleKeys()
         seen_programs: set[str | None] = set()
         for stored in judged:
             if not self.has(stored.sample.key):
                 continue
             verdict = stored.verdict
-            original_is_outside = verdict.same_as is not None and not self.has((verdict.problem_id, verdict.same_as))
-            if original_is_outside and verdict.program not in seen_programs:
+            earlier.add(stored.sample.key)
+            lacks_original = verdict.same_as is not None and (verdict.problem_id, verdict.same_as) not in earlier
+            if lacks_original and verdict.program not in seen_programs:
                 seen_programs.add(verdict.program)
                 stored = replace(stored, verdict=replace(verdict, same_as=None))
             yield stored if timed else replace(stored, times=Times())

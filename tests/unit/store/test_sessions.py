@@ -206,6 +206,9 @@ def test_in_a_scope_the_first_covered_sample_of_a_program_is_no_repeat() -> None
     assert list(Scope({"p"}, 5).of(stored)) == expected
     assert list(Scope({"p"}, 5).of(stored, timed=False)) == [replace(one, times=Times()) for one in expected]
 
+    continued = [judged(1, 0), judged(0, 1)]  # episode 0 was judged first, and again after a higher step limit
+    assert list(Scope({"p"}).of(continued)) == [judged(1, None), judged(0, 1)]
+
 
 def test_spans_survive_as_times() -> None:
     spans = phase_spans([replace(TIMES, generation_session=0, judging_session=1)])
