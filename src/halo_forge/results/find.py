@@ -113,8 +113,7 @@ def _unfinished_error(result: Result) -> ResultFileError:
 def _load_file(path: str, loaded: LoadedResults) -> None:
     """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
     if path.endswith(_RUN_JSON) and os.path.isfile(path):  # a run's settings
-        result = path.removesuffix(_RUN_JSON)
-        if not os.path.exists(f"{result}.json") and not os.path.isfile(result):
+        if (run := files_of_run(path)) is not None and not run.result.exists():
             loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return
     if (run := _unfinished_run(path)) is not None:

@@ -238,3 +238,10 @@ def test_what_is_not_there(tmp_path: Path) -> None:
     (tmp_path / "empty" / "x.run.json").write_text("{}")
     with pytest.raises(ResultFileError, match="the run of x is not finished"):
         load_results([str(tmp_path / "empty")])
+
+
+def test_the_settings_of_a_later_try_are_no_run_without_a_result(tmp_path: Path) -> None:
+    settings = tmp_path / "a.tries" / "errors-2.run.json"
+    settings.parent.mkdir()
+    settings.write_text("{}")
+    assert load_results([write_result(tmp_path / "a.json", PAIRS), settings]).notes == []
