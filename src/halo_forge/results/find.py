@@ -228,8 +228,7 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
 def with_unique_names(results: Sequence[Result]) -> list[Result]:
     """Name the results after their models if these differ, otherwise after their files, otherwise after their paths."""
     results = _with_paths(results)
-    paths = _without_common_folder([os.path.splitext(result.path)[0] for result in results])
-    candidates = ([result.model for result in results], [stem(result.path) for result in results], paths)
+    candidates = ([result.model for result in results], [stem(result.path) for result in results], _places(results))
     escaped = [quote_path(result.path) for result in results]  # for terminals and LaTeX comments
     names = next((choice for choice in candidates if _are_unique(choice)), escaped)
     return [result.model_copy(update={"name": str(name)}) for result, name in zip(results, names, strict=True)]
@@ -250,9 +249,8 @@ def _are_unique(names: Sequence[str | None]) -> bool:
     return all(name and name.isprintable() for name in names) and len(set(names)) == len(names)
 
 
-def _without_common_folder(paths: Sequence[str]) -> list[str]:
-    if len(paths) < 2:
-        return list(paths)
-    full = [os.path.abspath(path) for path in paths]
-    shared = os.path.commonpath([os.path.dirname(path) for path in full])
-    return [os.path.relpath(path, shared) for path in full]
+def _places(results: Sequence[Result]) -> list[str]:
+    """The results' paths without their common folder and their extensions."""
+    paths = [Path(os.path.abspath(result.path)) for result in results]
+    shared = os.path.commonpath([path.parent for path in paths]) if paths else ""
+    return [os.path.relpath(path.parent / stem(path.name), shared) for path in paths]

@@ -163,6 +163,7 @@ def test_names_tell_results_apart(tmp_path: Path) -> None:
     three = write_result(tmp_path / "raft" / "s.json", PAIRS)
     assert load(two, three) == ["m", "s"]
     assert load(one, two) == ["sft/r", "raft/r"]
+    assert load(*(write_result(tmp_path / folder / "v1.5", PAIRS) for folder in "ab")) == ["a/v1.5", "b/v1.5"]
     assert load(two, write_result(tmp_path / "raft" / "t.json", PAIRS, **{"run.model": {"name": "m"}})) == ["r", "t"]
 
 
