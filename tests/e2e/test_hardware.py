@@ -95,7 +95,7 @@ def test_run_that_goes_on(ready: CommandLine, how: signal.Signals, first: str) -
     command = (*RUN, "--samples", "60", "--k", "1", "--workers", "1", "--output", "x.json")
     process = ready.start(*command, first)
     samples = ready.directory / "x.samples.jsonl"
-    while not samples.exists() or samples.read_bytes().count(b"\n") < 2:
+    while not samples.exists() or samples.read_bytes().count(b"\n") < 8:  # far more than 1% of the run
         time.sleep(0.02)
         assert process.poll() is None
     os.killpg(process.pid, how) if how is signal.SIGKILL else process.send_signal(how)

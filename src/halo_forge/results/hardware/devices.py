@@ -117,23 +117,25 @@ def _notes(session: Session) -> Iterator[str]:
 
 
 def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
-    """A message that says which part of the run was not measured; ``None`` if the whole run was."""
+    """A message that names the largest part of the run that was not measured; ``None`` if enough of the run was."""
+    work_s, missing_s = {}, {}  # by session
     for number in sorted({*spans.generation, *spans.judging}):
-        measured_sessions = [session for session in sessions if session.number == number]
-        if not measured_sessions:
-            return f"session {number} of this run was not measured"
-        work_spans = [span for phase in (spans.generation, spans.judging) if (span := phase.get(number)) is not None]
-        work_start, work_end = min(start for start, _ in work_spans), max(end for _, end in work_spans)
-        work_s = work_end - work_start
-        slices = (period for session in measured_sessions for period in session.slices)
-        measured_s = sum(max(0.0, min(period.end, work_end) - max(period.start, work_start)) for period in slices)
-        missing_s = work_s - measured_s
-        if missing_s > (1 - MIN_COVERAGE) * work_s:
-            why = "the run was killed, or measuring failed"
-            if all(session.complete for session in measured_sessions):
-                why = "a driver took long to answer, or the clock was set"
-            return f"{missing_s:.1f} of {work_s:.1f} s of session {number} were not measured; {why}"
-    return None
+        phases = [phase[number] for phase in (spans.generation, spans.judging) if number in phase]
+        start, end = min(first for first, _ in phases), max(last for _, last in phases)
+        slices = (period for session in sessions if session.number == number for period in session.slices)
+        work_s[number] = max(0.0, end - start)
+        missing_s[number] = work_s[number] - sum(max(0.0, min(one.end, end) - max(one.start, start)) for one in slices)
+    if sum(missing_s.values()) <= (1 - MIN_COVERAGE) * sum(work_s.values()):
+        return None
+
+    worst = max(missing_s, key=missing_s.__getitem__)
+    completions = [session.complete for session in sessions if session.number == worst]
+    if not completions:
+        return f"session {worst} of this run was not measured"
+    why = "the run was killed, or measuring failed"
+    if all(completions):
+        why = "a driver took long to answer, or the clock was set"
+    return f"{missing_s[worst]:.1f} of {work_s[worst]:.1f} s of session {worst} were not measured; {why}"
 
 
 def chart_columns(sessions: Sequence[Session]) -> dict[str, _Column | None]:

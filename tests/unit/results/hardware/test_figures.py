@@ -187,6 +187,13 @@ def test_killed_session_lacks_its_end() -> None:
     assert "the run was killed" in much.reasons["gpu_energy_wh"]
 
 
+def test_a_gap_is_weighed_against_all_sessions() -> None:
+    killed = replace(looked_at([steady()], range(11)), complete=False)
+    resumed = looked_at([steady()], range(101), 1, BEGAN + 500)
+    spans = PhaseSpans({}, {0: (BEGAN, BEGAN + 11), 1: (BEGAN + 500, BEGAN + 600)})
+    assert hardware(killed, resumed, spans=spans).gpu_energy_wh == pytest.approx(1.1)
+
+
 def test_session_that_began_twice_counts_twice() -> None:
     """A session that left no sample gives its number to the next."""
     gone = replace(looked_at([steady()], range(101)), complete=False)
