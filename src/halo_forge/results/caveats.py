@@ -348,6 +348,8 @@ def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
         has_own_limit = any(problem.sampling.max_tokens for problem in run.problems if problem.id in affected.problems)
         more = "raise the problems' own max_tokens" if has_own_limit else "allow more with --max-tokens"
+        if not run.problems:  # their limits are not known for later tries and unfinished runs
+            more += ", or with a problem's own max_tokens if it has one"
         advice = _advice_by_source(run, more, "sample them again with a higher limit")
         yield _on_samples("cut_off", affected, what, advice)
 

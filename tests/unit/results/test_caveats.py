@@ -310,3 +310,12 @@ def test_no_option_is_advised_against_a_problems_own_limit(
     found = result([judged(problem, 0, **how_it_fails) for problem in problems], problems)
     (caveat,) = found.caveats
     assert f"raise the problems' own {key}" in str(caveat)
+
+
+def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
+    problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=8))
+    problems, first = ProblemSet("p", "here", (problem,)), judged(problem, 0, Outcome.WRONG_ANSWER)
+    cut = judged(problem, 0, Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
+    found = summarize(problems, [first], (1,), {**RUN, "tries": 2, "sampling": {"temperature": 0}}, 1)
+    (caveat,) = with_tries(found, problems, [(1, first), (2, cut)], None).caveats
+    assert "own max_tokens" in caveat.advice
