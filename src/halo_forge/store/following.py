@@ -90,15 +90,6 @@ class _KeyFields(msgspec.Struct):
     error: str | None = None
 
 
-def _key_of(raw: bytes) -> SampleKey | None:
-    """The sample of a line; ``None`` if the line is damaged, or has a server's error in place of a text."""
-    try:
-        keys = decode_as(_KeyFields, raw)
-    except ValueError:
-        return None
-    return (keys.problem_id, keys.index) if keys.error is None else None
-
-
 @dataclass(slots=True)
 class _OpenEpisode:
     """A running episode: for each step, the offset of its latest line and its token count."""
@@ -155,26 +146,30 @@ class StoreFollower:
             self._generated = Tail(self._files.generated)
             self.waiting.clear()
             self._forget_steps()  # re-read the steps, since those of waiting samples were skipped
-        for offset, raw in self._generated.new_lines():
-            key = _key_of(raw)
-            if key is not None and self._is_still_generating(key):
-                self.waiting[key] = offset
-                self._episodes.pop(key, None)
+        for key, offset, _ in self._of_unanswered(self._generated):
+            self.waiting[key] = offset
+            self._episodes.pop(key, None)
 
     def _read_steps(self) -> None:
         if self._steps.was_replaced():
             self._forget_steps()
-        for offset, raw in self._steps.new_lines():
-            key = _key_of(raw)
-            if key is not None and self._is_still_generating(key):
-                self._add_step(key, offset, raw)
+        for key, offset, raw in self._of_unanswered(self._steps):
+            self._add_step(key, offset, raw)
 
     def _forget_steps(self) -> None:
         self._steps = Tail(self._files.steps)
         self._episodes.clear()
 
-    def _is_still_generating(self, key: SampleKey) -> bool:
-        return key not in self.judged and key not in self.waiting and self._covers(key)
+    def _of_unanswered(self, tail: Tail) -> Iterator[tuple[SampleKey, int, bytes]]:
+        """The new lines of samples that had no answer so far. Damaged lines and a server's errors are skipped."""
+        for offset, raw in tail.new_lines():
+            try:
+                line = decode_as(_KeyFields, raw)
+            except ValueError:
+                continue
+            key = line.problem_id, line.index
+            if line.error is None and key not in self.judged and key not in self.waiting and self._covers(key):
+                yield key, offset, raw
 
     def _add_step(self, key: SampleKey, offset: int, raw: bytes) -> None:
         try:
