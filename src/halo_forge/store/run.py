@@ -273,9 +273,9 @@ class RunStore:
 
     def write_hardware(self, session: JSONObject) -> None:
         """Store the hardware measurements of this session and replace its earlier ones. Not thread-safe."""
-        self._refuse_closed()
-        if self._earlier_hardware is None:
-            self._earlier_hardware = self.read_hardware()
+        with self._writing():  # not during the write, which syncs and would hold up the samples
+            if self._earlier_hardware is None:
+                self._earlier_hardware = self.read_hardware()
         disk.atomic_write(self.files.hardware, map(encode_line, [*self._earlier_hardware, session]))
 
     def write_problems(self, problems: Iterable[JSONObject]) -> None:
@@ -327,12 +327,9 @@ class RunStore:
     @contextmanager
     def _writing(self) -> Iterator[None]:
         with self._mutex:
-            self._refuse_closed()
+            if self._closed:
+                raise ValueError("the store is closed")
             yield
-
-    def _refuse_closed(self) -> None:
-        if self._closed:
-            raise ValueError("the store is closed")
 
 
 def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
