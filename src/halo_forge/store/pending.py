@@ -9,9 +9,7 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-import msgspec
-
-from halo_forge.store.lines import decode_line, encode_line
+from halo_forge.store.lines import decode_as, encode_line
 from halo_forge.types import JSONObject, Language, Prices, Problem, TestStyle
 
 
@@ -76,6 +74,6 @@ class PendingResult:
 def read_pending(path: Path) -> PendingResult | None:
     """The content of the file at `path`; ``None`` if it is missing or damaged."""
     try:
-        return msgspec.convert(decode_line(path.read_bytes()), PendingResult)
+        return decode_as(PendingResult, path.read_bytes())
     except (FileNotFoundError, ValueError):
         return None
