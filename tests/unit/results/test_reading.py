@@ -163,6 +163,7 @@ def test_names_tell_results_apart(tmp_path: Path) -> None:
     three = write_result(tmp_path / "raft" / "s.json", PAIRS)
     assert load(two, three) == ["m", "s"]
     assert load(one, two) == ["sft/r", "raft/r"]
+    assert load(*(write_result(tmp_path / folder / "v1.5", PAIRS) for folder in "ab")) == ["a/v1.5", "b/v1.5"]
     assert load(two, write_result(tmp_path / "raft" / "t.json", PAIRS, **{"run.model": {"name": "m"}})) == ["r", "t"]
 
 
@@ -238,3 +239,10 @@ def test_what_is_not_there(tmp_path: Path) -> None:
     (tmp_path / "empty" / "x.run.json").write_text("{}")
     with pytest.raises(ResultFileError, match="the run of x is not finished"):
         load_results([str(tmp_path / "empty")])
+
+
+def test_the_settings_of_a_later_try_are_no_run_without_a_result(tmp_path: Path) -> None:
+    settings = tmp_path / "a.tries" / "errors-2.run.json"
+    settings.parent.mkdir()
+    settings.write_text("{}")
+    assert load_results([write_result(tmp_path / "a.json", PAIRS), settings]).notes == []
