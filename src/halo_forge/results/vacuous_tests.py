@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import ast
 import re
-import warnings
+
+from halo_forge.problems.code_prompts import parse_python
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
 # Matches lines like "assert (", "f(1) == 2" and "print(f(1) == 2)". Only suites with such a line are parsed.
@@ -15,10 +16,7 @@ def has_vacuous_test(tests: str) -> bool:
     """Whether a suite asserts a tuple, drops the result of a comparison, or does nothing but print comparisons."""
     if len(tests) > _MAX_CHARS or not _MAY_BE_VACUOUS.search(tests):
         return False
-    try:
-        with warnings.catch_warnings(action="ignore"):
-            tree = ast.parse(tests)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):  # the judge reports invalid tests
+    if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
         return False
     only_prints = all(map(_prints_comparison, tree.body))
     return only_prints or any(map(_is_vacuous, _statements(tree)))
