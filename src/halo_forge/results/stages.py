@@ -42,12 +42,9 @@ def is_greedy(result: Result) -> bool:
 def in_training_order(results: Sequence[Result]) -> list[Result]:
     """The results with the stages of a training in their order. All other results keep their positions."""
     numbers = stage_numbers(results)
-    stage_at = {position: number for position, number in enumerate(numbers) if number is not None}
-    positions_by_stage = sorted(stage_at, key=lambda position: stage_at[position])
-    ordered = list(results)
-    for target, source in zip(stage_at, positions_by_stage, strict=True):  # the stages swap places among themselves
-        ordered[target] = results[source]
-    return ordered
+    stages = sorted((number, position) for position, number in enumerate(numbers) if number is not None)
+    in_order = (results[position] for _, position in stages)
+    return [result if number is None else next(in_order) for result, number in zip(results, numbers, strict=True)]
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
