@@ -9,12 +9,10 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
-from halo_forge.errors import StoreError, option_of
+from halo_forge.errors import option_of
 from halo_forge.results.schema import Result
-from halo_forge.store import RunFiles
 from halo_forge.types import Caveat
 from halo_forge.verifiers.config import DEFAULTS, read_record
 from halo_forge.version import FIRST_PROMPT_REVISION, JUDGE_REVISION, UNRECORDED_REVISION
@@ -79,22 +77,19 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
     repeat = f"repeat its command with {rejudging_option(result)}"
-    output = f"{str(samples).removesuffix(_SAMPLES)}-rejudged.json"
+    output = f"{samples.removesuffix(_SAMPLES)}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
-    arguments = [str(samples), "--prompts", prompts, *_judging_options(result), "--output", output]
+    arguments = [samples, "--prompts", prompts, *_judging_options(result), "--output", output]
     if result.max_tries > 1 or not all(map(str.isprintable, arguments)):  # `benchmark score` knows only the first try
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
     return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
 
 
-def _samples_file(result: Result) -> Path | None:
+def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
     path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
-    try:
-        samples = Path(path) if path.endswith(_SAMPLES) else RunFiles.of(Path(path)).samples
-    except StoreError:
-        return None
+    samples = path if path.endswith(_SAMPLES) else path.removesuffix(".json") + _SAMPLES
     return samples if os.path.isfile(samples) else None
 
 
