@@ -207,7 +207,7 @@ def _compile_rate(result: Result, problems: Sequence[ProblemCount], groups: Grou
     counts = [(problem.n, problem.compiled) for problem in problems if problem.compiled is not None]
     if len(counts) == len(problems):
         return mean_rate(counts, groups)
-    covers_all_problems = result.problems is not None and len(problems) == len(result.problems)
+    covers_all_problems = len(problems) == len(result.problems or ())
     return result.rates["compile_rate"] if covers_all_problems else Estimate(None, None, None, len(problems), 0)
 
 

@@ -521,8 +521,7 @@ class Result(_ResultModel):
     @property
     def can_continue(self) -> bool:
         """Whether some episodes ended at the step limit, and rerunning with a higher limit would continue them."""
-        at_limit = None if self.agent is None else self.agent.endings.get(Ending.STEP_LIMIT)
-        if self.agent is None or at_limit is None:
+        if self.agent is None or (at_limit := self.agent.endings.get(Ending.STEP_LIMIT)) is None:
             return False
         return self.agent.continuable == at_limit.episodes and not self.setting(PROMPT_NAMES_STEP_LIMIT)
 
