@@ -60,6 +60,8 @@ class AfterTries(Result):
         """The view of `result` after this many tries. Raises `ResultFileError` if a try is missing or all unjudged."""
         path = quote_path(result.path)
         if result.max_tries < tries or result.problems is None:
+            if "sampling" not in result.run:  # scored samples, a file of lines, or another tool's result
+                raise ResultFileError(f"{path} has only first tries; name a result of benchmark run --tries {tries}")
             try_count = pluralise(result.max_tries, "try", "tries")
             raise ResultFileError(f"{path} has {try_count} a sample; run its command again with --tries {tries}")
         if (counts := counts_after(result.problems, tries)) is None:
