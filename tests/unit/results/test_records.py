@@ -61,3 +61,10 @@ def test_only_a_run_that_sampled_is_to_be_repeated_with_more_tries(result: Resul
         AfterTries.of(from_lines, 2)
     with pytest.raises(ResultFileError, match="run its command again with --tries 3"):
         AfterTries.of(result.model_copy(update={"run": {"tries": 2, "sampling": {}}}), 3)
+
+
+def test_a_file_of_samples_has_the_records_of_problems_that_were_left_out_later(result: Result, tmp_path: Path) -> None:
+    problems = tmp_path / "x.problems.jsonl"
+    problems.write_text(problems.read_text().splitlines(keepends=True)[0])
+    (from_lines,) = load_results([tmp_path / "x.samples.jsonl"]).results
+    assert [(one["problem_id"], one["language"]) for one in from_lines.records()] == [("p", "python"), ("q", None)]
