@@ -22,6 +22,7 @@ from halo_forge.report.transcript import (
     text_without_command,
 )
 from halo_forge.results.failure_facts import Fact
+from halo_forge.results.companion_files import files_of_result, lacks_tries
 from halo_forge.results.inspecting import Overview, ProblemSamples
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import is_running
@@ -92,6 +93,8 @@ class ProblemView:
         """The whole output, top to bottom."""
         state = "" if result.unfinished is None else f" (unfinished: {result.unfinished})"
         yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
+        if result.later_tries and lacks_tries(result, files_of_result(result)):
+            yield Text("Only first tries are shown: the folder of the later ones is not beside the result.", "yellow")
         is_single = len(problem.judged) == 1 and not (problem.waiting or problem.playing)
         if is_single:
             yield from self._verdict(problem.judged[0][1])

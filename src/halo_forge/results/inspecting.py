@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -70,10 +71,8 @@ def overview_of(result: Result) -> Overview:
     files = files_of_result(result)
     problems = {*(result.problems or ()), *stored_problems(files, gaps=[])}
     follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
-    try:
+    with suppress(OSError):
         overview.add(follower.read_new())
-    except OSError:
-        return Overview()
     overview.playing = tuple(follower.playing.values())
     return overview
 
@@ -100,7 +99,8 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
     files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
-        raise ResultFileError(f"--show: the samples of {quote_path(result.path)} are not beside it; copy all its files")
+        path = quote_path(result.path)
+        raise ResultFileError(f"--show: {path} has no samples beside it; name a run's result, with all its files")
     problems = stored_problems(files, gaps=[])
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:

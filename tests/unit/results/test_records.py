@@ -9,7 +9,9 @@ import pytest
 from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError
 from halo_forge.problems.jsonl import to_stored
+from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.results import load_results
+from halo_forge.results.inspecting import samples_of
 from halo_forge.results.schema import LaterTry, Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
@@ -53,6 +55,9 @@ def test_later_tries_that_were_not_copied_are_not_left_out_silently(result: Resu
     assert len(copied.records()) == 2
     with pytest.raises(ResultFileError, match="copy all files"):
         copied.records(later_tries=True)
+    for shown, is_said in ((result, False), (copied, True)):
+        lines = ProblemView(is_full=False).lines(shown, samples_of(shown, "p"))
+        assert any("Only first tries are shown" in line.plain for line in lines) == is_said
 
 
 def test_only_a_run_that_sampled_is_to_be_repeated_with_more_tries(result: Result, tmp_path: Path) -> None:
@@ -68,3 +73,9 @@ def test_a_file_of_samples_has_the_records_of_problems_that_were_left_out_later(
     problems.write_text(problems.read_text().splitlines(keepends=True)[0])
     (from_lines,) = load_results([tmp_path / "x.samples.jsonl"]).results
     assert [(one["problem_id"], one["language"]) for one in from_lines.records()] == [("p", "python"), ("q", None)]
+
+
+def test_a_file_of_verdicts_has_no_samples_to_show(tmp_path: Path) -> None:
+    (tmp_path / "x_results.jsonl").write_text('{"task_id": "p", "passed": true}')
+    with pytest.raises(ResultFileError, match="name a run's result"):
+        samples_of(load_results([tmp_path / "x_results.jsonl"]).results[0], "p")
