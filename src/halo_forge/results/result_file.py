@@ -36,7 +36,7 @@ def is_comparison(data: JSONObject) -> bool:
 
 def looks_like_result(raw: bytes) -> bool:
     """Whether a file that was found in a folder is a result. Most other files are rejected without parsing them."""
-    if f'"{_RESULT_KEY}"'.encode() not in raw:
+    if f'"{_RESULT_KEY}"' not in raw.decode(json.detect_encoding(raw), "replace"):  # PowerShell saves UTF-16
         return False
     try:
         data = json.loads(raw)

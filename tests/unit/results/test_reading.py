@@ -238,3 +238,9 @@ def test_what_is_not_there(tmp_path: Path) -> None:
     (tmp_path / "empty" / "x.run.json").write_text("{}")
     with pytest.raises(ResultFileError, match="the run of x is not finished"):
         load_results([str(tmp_path / "empty")])
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_folder_has_the_results_that_can_be_named_one_by_one(tmp_path: Path, encoding: str) -> None:
+    (tmp_path / "x.json").write_text('{"pass_at_k": {"1": 0.5}}', encoding=encoding)
+    assert load_results([tmp_path]).results == load_results([tmp_path / "x.json"]).results
