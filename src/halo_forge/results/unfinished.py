@@ -16,6 +16,7 @@ from pathlib import Path
 from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
+from halo_forge.problems import long_context
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
@@ -28,6 +29,7 @@ from halo_forge.store.identity import earlier_times, read_identity
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Problem
+from halo_forge.types.project import Project, Tree
 
 _TRIES_FOLDER = re.compile(r"\.tries(\.old-\d+)?$")  # later tries, or their backup; they never get a result file
 
@@ -96,7 +98,7 @@ class RunWatch:
         self._stamp = self._session_stamp()
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
-        self._problems = {facts.id: _bare_problem(facts) for facts in self._pending.problems}
+        self._problems = {facts.id: _bare_problem(facts, self._pending.run) for facts in self._pending.problems}
         self._summary = Summary(self._pending.problems, earlier_times(identity))
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
@@ -161,11 +163,15 @@ class RunWatch:
             raise ResultFileError(f"{quote_path(str(self.files.run))} is damaged, so its run cannot be read") from None
 
 
-def _bare_problem(facts: ProblemFacts) -> Problem:
+def _bare_problem(facts: ProblemFacts, run: JSONObject) -> Problem:
     """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
     bare = Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
     if facts.entry_point is not None:  # tests call that function, so a completion ends with it
         bare = replace(bare, tests="")
+    if facts.is_tree:
+        bare = replace(bare, project=Project(Tree(), editable=(), test=""))
+    if str(as_object(run.get("problems")).get("name")).startswith(long_context.NAME):
+        bare = replace(bare, prompt_tokens=0)
     return replace(bare, suffix="", prompt_is_code=True) if facts.has_suffix else bare
 
 

@@ -20,9 +20,9 @@ from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Feedback, FinishReason, Language, Outcome, Problem
+from halo_forge.types import Feedback, FinishReason, Language, Outcome, Problem, SampleForm
 from halo_forge.types.episode import Call, EpisodeProgress, Step
-from support.storing import MADE, files_in, judge, judged_line, sample
+from support.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
 
 PROBLEMS = {name: Problem(name, "Do it.", Language.PYTHON, tests="assert f()") for name in "pqrs"}
 RUN = {"model": {"name": "m"}, "problems": {"name": "set", "languages": ["python"]}, "samples": 2}
@@ -193,3 +193,21 @@ def test_a_later_try_is_no_stopped_run(store: RunStore) -> None:
         judge(second, sample(0))
     (result,) = load_results([second.files.samples]).results
     assert (result.unfinished, result.passed) == (None, 1)
+
+
+def test_an_answer_to_a_project_is_cut_off_in_its_second_edit(store: RunStore) -> None:
+    store.write_pending(replace(PENDING, problems=(ProblemFacts("p", "h", is_tree=True),)))
+    text = "a.py\n```python\ndef f():\n    return 1\n```\nb.toml\n```toml\nx = ["
+    answer = replace(sample(0, text=text), form=SampleForm.SOLUTION, finish_reason=FinishReason.LENGTH)
+    judge(store, answer, Outcome.WRONG_ANSWER)
+    assert [one.kind for one in read_unfinished(store.files).caveats[1:]] == ["cut_off"]
+
+
+@pytest.mark.parametrize(("name", "missing"), [("set", {"config": 1}), ("long-context-4000", {})])
+def test_importing_the_value_of_a_long_prompt_is_no_missing_package(
+    store: RunStore, name: str, missing: dict[str, int]
+) -> None:
+    store.write_pending(replace(PENDING, run=RUN | {"problems": {"name": name}}))
+    error = replace(verdict(sample(0), Outcome.RUNTIME_ERROR), detail="ModuleNotFoundError: No module named 'config'")
+    store.add_judged(sample(0), error, TIMES)
+    assert read_unfinished(store.files).missing_modules == missing
