@@ -50,6 +50,9 @@ class SessionSpan:
     def seconds(self) -> float:
         return sum(period.seconds * weight for period, weight in self.periods())
 
+    def known_s(self, device: int, attribute: str) -> float:
+        return sum(period.known_s(device, attribute) * weight for period, weight in self.periods())
+
 
 class MissingReasons(dict[str, str]):
     """The reason why each missing hardware figure is ``None``, by the figure's key."""
@@ -113,22 +116,24 @@ def _usages(parts: Sequence[SessionSpan], kind: DeviceKind) -> Iterator[tuple[li
 
 
 def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str) -> str | None:
-    """Why this attribute of `Reading` is not known for every counted device all the time; ``None`` if it is."""
+    """Why this attribute of `Reading` is unknown for too much of all parts' time; ``None`` if it is not."""
+    allowed_s = (1 - MIN_COVERAGE) * sum(part.seconds for part in parts)
     for part in parts:
+        known = {index: part.known_s(index, attribute) for index in counted_devices(part.session, kind)}
+        known_s = min(known.values(), default=0.0)
+        allowed_s -= part.seconds - known_s
+        if allowed_s >= 0:
+            continue
+
         prefix = "" if len(parts) == 1 else f"session {part.session.number}: "
-        devices = counted_devices(part.session, kind)
-        if not devices:
+        if not known:
             return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
-        for index in devices:
-            known_s = sum(period.known_s(index, attribute) * weight for period, weight in part.periods())
-            if known_s >= MIN_COVERAGE * part.seconds:
-                continue
-            log = part.session.devices[index]
-            if attribute != "energy_j":
-                return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
-            faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
-            why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
-            return f"{prefix}{log.info.name}: energy is known for {known_s:.0f} of {part.seconds:.0f} s ({why})"
+        log = part.session.devices[min(known, key=lambda index: known[index])]
+        if attribute != "energy_j":
+            return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
+        faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
+        why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
+        return f"{prefix}{log.info.name}: energy is known for {known_s:.0f} of {part.seconds:.0f} s ({why})"
     return None if parts else _TOO_SHORT
 
 

@@ -158,6 +158,12 @@ def test_sessions_add_up() -> None:
     assert found.devices[0]["energy_wh"] == pytest.approx(2)
 
 
+def test_a_lost_reading_is_weighed_against_all_sessions() -> None:
+    short = looked_at([listed([Reading(power_w=36.0), OSError("gone")])], [0, 1], 1, BEGAN + 500)
+    assert hardware(looked_at([steady(looks=201)], range(201)), short).gpu_energy_wh == pytest.approx(2)
+    assert "session 1: " in hardware(looked_at([steady()], range(51)), short).reasons["gpu_energy_wh"]
+
+
 def test_session_that_was_not_measured_leaves_no_total() -> None:
     spans = PhaseSpans({0: (BEGAN, BEGAN + 90), 1: (BEGAN + 900, BEGAN + 990)}, {})
     found = hardware(looked_at([steady()], range(101)), spans=spans)
