@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
-import re
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
@@ -39,7 +38,6 @@ from halo_forge.results.hardware.session import (
 
 _MICRO, _MILLI = 1e-6, 1e-3
 _TIMEOUT_S = 10.0
-_CARD = re.compile(r"card\d+")  # card0, but not its connector card0-DP-1
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +87,7 @@ def smi_at(amdsmi: Any, address: str) -> Smi | None:
 
 def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = find_smi) -> Sequence[Device]:
     """The AMD GPUs in the sysfs at `sys`. `smi_of` returns the amdsmi handle of the GPU at a PCI address."""
-    cards = [card for card in sorted(sys.glob("class/drm/*")) if _CARD.fullmatch(card.name)]
+    cards = [card for card in sorted(sys.glob("class/drm/card*")) if "-" not in card.name]  # card0-DP-1 is a port
     devices = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
     if not devices:
         raise NoDevices("no GPU of the driver amdgpu in /sys/class/drm")

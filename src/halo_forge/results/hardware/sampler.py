@@ -198,17 +198,15 @@ def find_devices() -> Collector:
     devices: list[Device] = []
     missing: dict[DeviceKind, str] = {}
     for kind, probes in PROBES.items():
-        of_kind: list[Device] = []
         reasons: list[str] = []
         for probe in probes:
             try:
-                of_kind += probe()
+                devices += probe()
             except NoDevices as error:
                 reasons.append(str(error))
             except Exception as error:  # a driver may raise anything
                 reasons.append(f"{probe.__name__}: {describe_error(error)}")
-        devices += of_kind
-        if not of_kind:
+        if not any(device.info.kind is kind for device in devices):
             missing[kind] = "; ".join(reasons)
     return Collector(devices, read_host, missing)
 

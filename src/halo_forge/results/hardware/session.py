@@ -271,5 +271,4 @@ def describe_error(error: BaseException) -> str:
     """The error as one line for the reader."""
     if isinstance(error, OSError) and error.strerror is not None:
         return f"{error.strerror}: {error.filename}" if error.filename else error.strerror
-    text = " ".join(str(error).split())
-    return text if text else type(error).__name__
+    return " ".join(str(error).split()) or type(error).__name__
