@@ -99,8 +99,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
     files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
-        path = quote_path(result.path)
-        raise ResultFileError(f"--show: {path} has no samples beside it; name a run's result, with all its files")
+        raise ResultFileError(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
     problems = stored_problems(files, gaps=[])
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:

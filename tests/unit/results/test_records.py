@@ -77,5 +77,5 @@ def test_a_file_of_samples_has_the_records_of_problems_that_were_left_out_later(
 
 def test_a_file_of_verdicts_has_no_samples_to_show(tmp_path: Path) -> None:
     (tmp_path / "x_results.jsonl").write_text('{"task_id": "p", "passed": true}')
-    with pytest.raises(ResultFileError, match="name a run's result"):
+    with pytest.raises(ResultFileError, match="name a run that has its files"):
         samples_of(load_results([tmp_path / "x_results.jsonl"]).results[0], "p")
