@@ -21,8 +21,8 @@ from halo_forge.report.transcript import (
     repetitions,
     text_without_command,
 )
-from halo_forge.results.failure_facts import Fact
 from halo_forge.results.companion_files import files_of_result, lacks_tries
+from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import Overview, ProblemSamples
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import is_running

@@ -33,7 +33,7 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     # A result that was read from the samples' file also counts the problems that the last command has left out.
     positions = {name: position for position, name in enumerate({**problems, **(result.problems or {})})}
     in_scope = Scope(positions, result.setting("samples")).of(read_samples_file(files.samples))
-    records = [_record(judged, problems) for judged in in_scope]
+    records = [_record(judged, problems.get(judged.sample.problem_id)) for judged in in_scope]
     passed = Counter(record["problem_id"] for record in records if record["passed"])
     scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
     if any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items()):
@@ -41,11 +41,11 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     if later_tries:
         later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)
         records = [{**record, "try": 1} for record in records]
-        records += [{**_record(judged, problems), "try": number} for number, judged in later]
+        records += [_record(retry, problems.get(retry.sample.problem_id)) | {"try": number} for number, retry in later]
     return sorted(records, key=lambda record: (positions[record["problem_id"]], record["index"]))
 
 
-def _record(judged: JudgedSample, problems: dict[str, StoredProblem]) -> JSONObject:
+def _record(judged: JudgedSample, problem: StoredProblem | None) -> JSONObject:
     sample, verdict = judged.sample, judged.verdict
     values = {field.name: getattr(part, field.name) for part in (sample, verdict) for field in fields(part)}
     kept = {name: value for name, value in values.items() if name not in _OMITTED_FIELDS}
@@ -54,7 +54,7 @@ def _record(judged: JudgedSample, problems: dict[str, StoredProblem]) -> JSONObj
         "index": sample.index,
         "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed,
         "outcome": verdict.outcome.value,
-        **{name: getattr(problems.get(sample.problem_id), name, None) for name in ("language", "category", "difficulty")},
+        **{name: getattr(problem, name, None) for name in ("language", "category", "difficulty")},
         **{name: value.value if isinstance(value, Enum) else value for name, value in kept.items()},
         **_episode_fields(sample.episode),
     }
