@@ -246,3 +246,9 @@ def test_the_settings_of_a_later_try_are_no_run_without_a_result(tmp_path: Path)
     settings.parent.mkdir()
     settings.write_text("{}")
     assert load_results([write_result(tmp_path / "a.json", PAIRS), settings]).notes == []
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_folder_has_the_results_that_can_be_named_one_by_one(tmp_path: Path, encoding: str) -> None:
+    (tmp_path / "x.json").write_text('{"pass_at_k": {"1": 0.5}}', encoding=encoding)
+    assert load_results([tmp_path]).results == load_results([tmp_path / "x.json"]).results
