@@ -53,7 +53,7 @@ class FromFile:
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Count the samples, and validate every line while doing so."""
-        self._spec, self._problems, self._listener = spec, chosen.problems, listener
+        self._spec, self._problems, self._selection, self._listener = spec, chosen.problems, chosen.selection, listener
         given_path = str(spec.samples_file)
         self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
@@ -126,9 +126,9 @@ class FromFile:
         identity = stored_settings(settings, judging.problems)
         # The count of samples is only valid for these problems, so their hash is stored with it.
         identity["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
-        # A session compares only its own problems' samples with the file, so other problems need a new comparison too.
+        # A session compares only the selected problems with the file, so other problems need a new comparison too.
         may_differ = self._stored_file and self._stored_count is None
-        changed = changed_sample(self._path, self._problems, self._files.samples) if may_differ else None
+        changed = changed_sample(self._path, self._selection, self._files.samples) if may_differ else None
         if changed is None:
             return identity, self._spec, ()
         if self._has_old_format and self._stored_file.get("sha256") == self._counted_samples.sha256:  # it was misread
