@@ -59,17 +59,12 @@ def open_run(
     Raises:
         StoreError: `output` belongs to a run with other settings, or cannot be written.
     """
-    files = RunFiles.of(output)
-    with store_errors(output):
-        files.require_regular_files()
-        stored = None if spec.fresh else read_identity(files)
-        resumption = _Resumption(spec, earlier_problems(files, stored, problems, spec), other_differences)
-    raises_step_limit = step_limit.raises_limit(stored, spec)
-    rereads_samples_file = resumption.corrects_problems and spec.samples_file is not None  # so no text is lost
+    resumption = _Resumption.of(output, spec, problems, other_differences)
+    raises_step_limit = step_limit.raises_limit(resumption.stored, spec)
     store = RunStore.open(
         output,
         identity,
-        fresh=spec.fresh or rereads_samples_file,
+        fresh=resumption.starts_over,
         rejudge=resumption.rejudges,
         renamed={} if resumption.earlier is None else resumption.earlier.renamed,
         retry_refused=spec.retry_refused,
@@ -80,7 +75,7 @@ def open_run(
     if resumption.corrects_problems:
         listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
     if raises_step_limit:
-        limits = f"from {step_limit.step_limit(stored)} to {spec.max_steps}"
+        limits = f"from {step_limit.step_limit(resumption.stored)} to {spec.max_steps}"
         listener(Note(f"the step limit rises {limits}: the episodes that reached it continue, and the others are kept"))
     return store
 
@@ -89,13 +84,11 @@ def check_resumable(
     output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, other_differences: tuple[str, ...] = ()
 ) -> None:
     """Raise the error that `open_run` would raise for a stored run with other settings. Nothing is written."""
-    if spec.fresh:
-        return
-    files = RunFiles.of(output)
-    with store_errors(output):
-        resumption = _Resumption(spec, earlier_problems(files, read_identity(files), problems, spec), other_differences)
+    resumption = _Resumption.of(output, spec, problems, other_differences)
+    if not resumption.starts_over:
         as_stored = json.loads(encode_document(identity))  # with lists instead of tuples
-        resumed_identity(files, as_stored, resumption.reconcile)
+        with store_errors(output):
+            resumed_identity(RunFiles.of(output), as_stored, resumption.reconcile)
 
 
 def started_run(files: RunFiles) -> JSONObject:
@@ -140,8 +133,23 @@ class _Resumption:
     """The request to resume a stored run."""
 
     spec: RunSpec
+    stored: JSONObject | None  # the identity, as read before the run is locked
     earlier: EarlierProblems | None  # the stored problems, if an earlier version stored them
     other_differences: tuple[str, ...]
+
+    @classmethod
+    def of(cls, output: Path, spec: RunSpec, problems: ProblemSet, other_differences: tuple[str, ...]) -> _Resumption:
+        files = RunFiles.of(output)
+        with store_errors(output):
+            files.require_regular_files()
+            stored = None if spec.fresh else read_identity(files)
+            return cls(spec, stored, earlier_problems(files, stored, problems, spec), other_differences)
+
+    @property
+    def starts_over(self) -> bool:
+        """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
+        scores_again = self.spec.samples_file is not None and "samples_file" in as_object(self.stored)
+        return self.spec.fresh or (scores_again and self.corrects_problems)
 
     @property
     def corrects_problems(self) -> bool:

@@ -7,6 +7,7 @@ import os
 import threading
 from datetime import date
 from pathlib import Path
+from typing import Any
 
 import pyarrow
 import pyarrow.parquet
@@ -225,3 +226,18 @@ def test_a_shard_that_has_lost_all_its_samples_has_changed() -> None:
     run(samples_file="s.jsonl", shard="1/2")
     write_lines("s.jsonl", SAMPLES[:1])
     assert refusal(run, samples_file="s.jsonl", shard="1/2") == other_run("samples_file: sample 0 of 'a' has changed")
+
+
+def test_corrected_problems_set_an_earlier_scored_run_aside_but_not_that_of_a_model() -> None:
+    def store_with_misread_tests(**settings: Any) -> None:
+        run(fresh=True, **settings)
+        stored = read_json("r.run.json") | {"format": 5}
+        stored["problems"]["hashes"]["a"] = "misread"
+        write_lines("r.run.json", [stored])
+
+    store_with_misread_tests()
+    assert "belongs to a run with other settings" in refusal(run, samples_file="s.jsonl")
+
+    store_with_misread_tests(samples_file="s.jsonl")
+    write_lines("s.jsonl", SAMPLES[1:])
+    assert plan(samples_file="s.jsonl").runs[0].samples == run(samples_file="s.jsonl")[0].samples.total == 2
