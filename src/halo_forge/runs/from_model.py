@@ -88,7 +88,6 @@ from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
 
-_WEIGHTS_WARNING = "weights_warning"  # a key in the stored description of the model
 _SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
 
 
@@ -224,7 +223,7 @@ class FromModel:
         yield from learned_caveats(problems.problems, self._learned)
         if self._weights is not None:
             yield from adapter_caveats(self._weights)
-        if (warning := self._weights_warning or store.identity["model"].get(_WEIGHTS_WARNING)) is not None:
+        if (warning := self._weights_warning or store.identity["model"].get(identity.WEIGHTS_WARNING)) is not None:
             yield Caveat("weights_changed", warning)
 
     @property
@@ -476,7 +475,7 @@ class FromModel:
             self._announce(store, counts)
         with contextlib.ExitStack() as stack:
             # Record the settings that a server refused, even if the run ends early.
-            stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._engine)))
+            stack.callback(lambda: identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)}))
             generate = None
             if counts.to_generate:
                 self._load(store)
@@ -535,8 +534,8 @@ class FromModel:
             store.update_identity({**store.identity, "model": self._model_identity()})
             self._load(store)
             return
-        self._is_loaded = True
-        identity.record_load(store, placement, time.monotonic() - started)
+        self._is_loaded, load_s = True, time.monotonic() - started
+        identity.add_to_model(store, {identity.DEVICES: [asdict(placement)], identity.LOAD_TIME: load_s})
         if placement != Placement():
             self._listener(opening_notes.placement_note(placement))
 
@@ -567,7 +566,7 @@ class FromModel:
                 later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
                 return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
         finally:
-            identity.add_omitted_settings(store, omitted_settings(self._engine))
+            identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)})
 
     def _generate(
         self, store: RunStore, judging: Judging, sampler: Sampler, requests: Iterable[GenerationRequest]
@@ -579,7 +578,7 @@ class FromModel:
         """
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         if (warning := self._weights_warning) is not None:  # it stays true if the server gets its old weights back
-            store.update_identity({**store.identity, "model": {**store.identity["model"], _WEIGHTS_WARNING: warning}})
+            identity.add_to_model(store, {identity.WEIGHTS_WARNING: warning})
 
         generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None

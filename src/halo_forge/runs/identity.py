@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, replace
+from dataclasses import replace
 from itertools import takewhile
 from typing import Any
 
-from halo_forge.models.base import GGUF_ENGINES, Placement
+from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.sandbox.base import comparable_tier
@@ -30,7 +30,8 @@ _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "t
 _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 _VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 OMITTED = "omitted_settings"  # the key for the sampling settings that a server refused
-DEVICES, _LOAD_TIME = "devices", "load_time"
+WEIGHTS_WARNING = "weights_warning"  # the key for the warning that a server's model may have changed
+DEVICES, LOAD_TIME = "devices", "load_time"
 ACCUMULATED_KEYS = ("engine_version", OMITTED, DEVICES)  # keys of the model's description that sessions add to
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
 _MAX_PACKAGES_SHOWN = 3
@@ -78,32 +79,28 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
 
 
 def combined_model(*models: JSONObject) -> JSONObject:
-    """The first description of a model, with the devices, refused settings and load times of all."""
+    """The first description of a model, with the devices, refused settings, load times and warning of all."""
     combined = dict(models[0])
     for key in (OMITTED, DEVICES):
         if values := [value for model in models for value in model.get(key, ())]:
             combined[key] = [value for number, value in enumerate(values) if value not in values[:number]]
-    if seconds := sum(model.get(_LOAD_TIME, 0.0) for model in models):
-        combined[_LOAD_TIME] = seconds
+    if seconds := sum(model.get(LOAD_TIME, 0.0) for model in models):
+        combined[LOAD_TIME] = seconds
+    if warnings := [model[WEIGHTS_WARNING] for model in models if WEIGHTS_WARNING in model]:
+        combined[WEIGHTS_WARNING] = warnings[-1]
     return combined
 
 
-def record_load(store: RunStore, placement: Placement, seconds: float) -> None:
-    """Record that a session has loaded the model, and where it ran."""
-    model = combined_model(store.identity["model"], {DEVICES: [asdict(placement)], _LOAD_TIME: seconds})
-    store.update_identity({**store.identity, "model": model})
-
-
-def add_omitted_settings(store: RunStore, omitted: Iterable[str]) -> None:
-    """Record the sampling settings that a server refused, if they are new."""
-    model = combined_model(store.identity["model"], {OMITTED: omitted})
+def add_to_model(store: RunStore, facts: JSONObject) -> None:
+    """Record what a session has found out about the model, if it is new. `combined_model` says which facts count."""
+    model = combined_model(store.identity["model"], facts)
     if model != store.identity["model"]:
         store.update_identity({**store.identity, "model": model})
 
 
 def load_time(identity: JSONObject) -> float | None:
     """The seconds that all sessions of a run took to load its model; ``None`` if none recorded a load."""
-    return as_object(identity.get("model")).get(_LOAD_TIME)
+    return as_object(identity.get("model")).get(LOAD_TIME)
 
 
 def tiers_of(sandbox: Mapping[str, Any]) -> list[str]:

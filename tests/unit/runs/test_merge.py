@@ -273,3 +273,10 @@ def test_a_fault_of_the_problem_file_keeps_its_reason() -> None:
     whole, _ = run()
     run_shards()
     assert (whole.unscored, merged().warnings) == (2, whole.warnings)
+
+
+def test_a_merged_run_that_is_extended_keeps_the_warning_of_any_shard_on_the_weights() -> None:
+    run_shards(samples=1)
+    edit("parts/2.run.json", "model", "weights_warning", to="may have changed")
+    merged(output="r.json")
+    assert [caveat.what for caveat in run()[0].caveats if caveat.kind == "weights_changed"] == ["may have changed"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -246,8 +246,8 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
         assert identity.load_time(store.identity) is None
         for omitted in (["seed"], ["seed", "top_p"]):
             identity.add_engine_version(store, "2", events)
-            identity.record_load(store, Placement(), 1.5)
-            identity.add_omitted_settings(store, omitted)
+            identity.add_to_model(store, {"devices": [asdict(Placement())], "load_time": 1.5})
+            identity.add_to_model(store, {"omitted_settings": omitted})
             assert identity.add_sandbox(store, "confined", events) == {"tier": "confined", "also": ["strict"]}
     added = {"engine_version": "1, then 2", "load_time": 3, "omitted_settings": ["seed", "top_p"]}
     assert read_json("r.run.json") == {
