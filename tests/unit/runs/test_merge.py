@@ -280,3 +280,13 @@ def test_a_merged_run_that_is_extended_keeps_the_warning_of_any_shard_on_the_wei
     edit("parts/2.run.json", "model", "weights_warning", to="may have changed")
     merged(output="r.json")
     assert [caveat.what for caveat in run()[0].caveats if caveat.kind == "weights_changed"] == ["may have changed"]
+
+
+def test_earlier_verdicts_of_a_problem_that_its_shard_cannot_judge_now_do_not_count(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    run_shards(samples=1)
+    change_problems(monkeypatch, a={"fault": "no package"})
+    run_shards()
+    result = merged()
+    assert (passes(result), result.unscored, result.missing) == ({"b": (2, 1)}, 2, 0)
