@@ -205,6 +205,11 @@ def test_predictions_keep_their_models_and_missing_ones_are_counted(halo: Comman
     lines = (halo.directory / "r.swe-bench/predictions.jsonl").read_text().splitlines()
     assert [json.loads(line)["model_name_or_path"] for line in lines] == ["some/model", "other"]
 
+    for number in (1, 2):
+        machine.score(halo, "--shard", f"{number}/2", "-o", f"parts/{number}.json")
+    assert halo("benchmark", "merge", "parts", "-o", "all.json").status == 0
+    assert halo.lines("all.swe-bench/predictions.jsonl") == halo.lines("r.swe-bench/predictions.jsonl")
+
 
 def test_a_record_of_ones_own_without_an_environment_asks_for_one(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())

@@ -22,7 +22,7 @@ from halo_forge.results import load_results
 from halo_forge.results.hardware.session import decode_session, encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
-from halo_forge.results.swe_bench import instance_ids
+from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.identity import combined_model, load_time, problem_hashes, run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
@@ -155,7 +155,9 @@ def merge(
             measured=read_hardware_sessions(store),
             load_s=load_time(identity) if is_timed else None,
         )
-        result = deliver(add_tries(result, problems, store, prices), problems, store, listener, advice=_RESUME_ADVICE)
+        result = add_tries(result, problems, store, prices)
+        model_names = _model_names(shards) if "samples_file" in run else None
+        result = deliver(result, problems, store, listener, advice=_RESUME_ADVICE, model_names=model_names)
     if page is not None:
         write_page(page.path, merged, listener)
     return result
@@ -260,6 +262,12 @@ def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult],
     untried = {p.id for p in problems.problems if p.fault is None and p.hash not in counted} - failed
     faults = {name: f"see {shard.path}" for shard in shards for name in untried.intersection(shard.scope.problems)}
     return mark_unjudgeable(problems, faults, allow_all=True)
+
+
+def _model_names(shards: Sequence[_ShardResult]) -> dict[str, str]:
+    """For each SWE-bench instance, the model that its scored prediction names. A file may mix models."""
+    files = (official_folder(shard.files.result) / PREDICTIONS for shard in shards)
+    return {line["instance_id"]: line[MODEL_KEY] for file in files for line in intact_lines(file, decode_line)}
 
 
 def _combined(settings: Sequence[JSONObject]) -> JSONObject:
