@@ -24,6 +24,7 @@ from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunStore
+from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
@@ -243,11 +244,7 @@ def measure_hardware(store: RunStore, *, enabled: bool) -> AbstractContextManage
 
 def read_hardware_sessions(store: RunStore) -> list[Session]:
     """The hardware measurements of all sessions of a run. Unreadable ones are skipped."""
-    sessions = []
-    for data in store.read_hardware():
-        with contextlib.suppress(ValueError):
-            sessions.append(decode_session(data))
-    return sessions
+    return list(intact_lines(store.files.hardware, lambda line: decode_session(decode_line(line))))
 
 
 def judge_all(
