@@ -39,14 +39,12 @@ class CountedSamples:
 
     Attributes:
         total: the number of samples.
-        size: the size of the file in bytes; 0 for a folder.
-        sha256: the hash of the file's first `size` bytes, or the fingerprint of a folder.
+        sha256: the hash of the bytes that the file had then, or the fingerprint of a folder.
         state: changes when the samples are written to. For a folder, it is a string: the fingerprint.
     """
 
     path: str
     total: int
-    size: int
     sha256: str
     state: _FileStat | str
 
@@ -60,9 +58,7 @@ class CountedSamples:
         total = sum(counts[problem.id] for problem in problems.problems)
         if state is None or _state(path) != state:
             raise SampleFileError(f"{path} is being written to; score it when it is complete, or score a copy")
-        if isinstance(state, str):
-            return cls(path, total, size=0, sha256=state, state=state)
-        return cls(path, total, state.size, _hash(path, state.size), state)
+        return cls(path, total, state if isinstance(state, str) else _hash(path, state.size), state)
 
     @classmethod
     def counted_before(cls, path: str, sha256: str, total: int) -> CountedSamples | None:
@@ -73,7 +69,7 @@ class CountedSamples:
                 return None
         except OSError:
             return None
-        return cls(path, total, state.size, sha256, state)
+        return cls(path, total, sha256, state)
 
     def has_grown(self) -> bool:
         """Whether the file has grown since it was counted.
@@ -81,13 +77,12 @@ class CountedSamples:
         Raises:
             SampleFileError: the counted samples have changed, so the verdicts match no version of the file.
         """
-        state = _state(self.path)
-        if state == self.state:
+        before, now = self.state, _state(self.path)
+        if now == before:
             return False
-        was_folder = isinstance(self.state, str)
-        if was_folder or not isinstance(state, _FileStat) or _hash(self.path, self.size) != self.sha256:
+        if isinstance(before, str) or not isinstance(now, _FileStat) or _hash(self.path, before.size) != self.sha256:
             raise self.changed()
-        return state.size > self.size
+        return now.size > before.size
 
     def changed(self) -> SampleFileError:
         """The error for samples that changed while they were judged."""

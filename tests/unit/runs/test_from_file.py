@@ -158,7 +158,7 @@ def test_the_plan_warns_of_problems_that_cannot_be_judged(monkeypatch: pytest.Mo
 def test_a_count_tells_a_grown_file_from_a_changed_one() -> None:
     problems = load_problems("p.jsonl")
     counted = CountedSamples.count("s.jsonl", problems)
-    assert (counted.total, counted.size, counted.sha256) == (3, Path("s.jsonl").stat().st_size, sha256())
+    assert (counted.total, counted.sha256) == (3, sha256())
     assert CountedSamples.counted_before("s.jsonl", sha256(), 3) == counted
     assert CountedSamples.counted_before("s.jsonl", "other", 3) is None
     assert CountedSamples.counted_before(".", sha256(), 3) is None
@@ -177,7 +177,7 @@ def test_a_folder_of_samples_must_not_change() -> None:
     Path("s/a").mkdir(parents=True)
     Path("s/a/0.sh").write_text("echo ok")
     counted = CountedSamples.count("s", load_problems("p.jsonl"))
-    assert counted == CountedSamples("s", 1, 0, counted.sha256, counted.sha256)
+    assert counted == CountedSamples("s", 1, counted.sha256, counted.sha256)
     assert (len(counted.sha256), counted.has_grown()) == (64, False)
     Path("s/a/1.sh").write_text("echo no")
     assert refusal(counted.has_grown, kind=SampleFileError) == CHANGED.replace("s.jsonl", "s")
