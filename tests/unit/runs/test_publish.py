@@ -16,7 +16,7 @@ from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.types import Outcome
 from halo_forge.types.events import ignore
 from support.instances import Shapes, prediction
-from support.running import Events, read_json, write_lines
+from support.running import Events, read_json, run, write_lines
 from support.storing import sample, verdict
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -70,3 +70,8 @@ def test_a_report_or_a_tracker_that_fails_is_only_a_note() -> None:
     no_report, not_logged = events.notes
     assert no_report.startswith("no report: ")
     assert not_logged.startswith("not logged: cannot write p.jsonl/r.trackers.jsonl")
+
+
+def test_the_report_goes_into_a_folder_that_only_the_run_creates() -> None:
+    assert run(output="new/r.json", html="new", samples=1)[1].notes[-1] == "report   new/r.html"
+    assert Path("new/r.html").is_file()
