@@ -22,7 +22,6 @@ from halo_forge.report.tracking.post import post
 from halo_forge.results.revisions import describe_judges, has_other_revision, rejudging_option
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
-from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import Outputs, file_or_in_folder, result_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
@@ -47,7 +46,7 @@ def mark_unfinished(
     if not store.files.result.exists():  # an existing result keeps its problems file until it is replaced
         store.write_problems(map(to_stored, problems.problems))
     facts = tuple(map(ProblemFacts.of, problems.problems))
-    metrics = tuple(metric.name for metric in parse_metrics(spec.metrics))
+    metrics = tuple(spec.metrics)
     store.write_pending(PendingResult(without_home(run), facts, requested_samples, spec.ks, metrics, spec.prices))
 
 

@@ -84,7 +84,7 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
     @field_validator("compile_flags", mode="before")
     @classmethod
     def _split_flags(cls, value: object) -> object:
-        return None if value is None else parse_flags(value)
+        return parse_flags(value)
 
     @model_validator(mode="after")
     def _check_sandbox_choice(self) -> Self:
