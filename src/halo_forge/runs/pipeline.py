@@ -64,7 +64,6 @@ class Pipeline:
     cancel: threading.Event
     digest: Callable[[Problem, Sample], str | None] | None = None
     history: Callable[[Sample], tuple[Turn, ...]] | None = None
-    _backlog: Iterator[GeneratedSample] = field(default_factory=lambda: iter(()), init=False)
     _queue: queue.Queue[GeneratedSample] = field(default_factory=lambda: queue.Queue(_QUEUE_SIZE), init=False)
     _generating: threading.Event = field(default_factory=threading.Event, init=False)
     _error: BaseException | None = field(default=None, init=False)  # stops all threads
@@ -81,8 +80,8 @@ class Pipeline:
             EngineError: generation failed. Everything generated before is judged.
             StoreError: a result could not be stored.
         """
-        self._backlog = iter(backlog)
-        threads = [threading.Thread(target=self._judge_all, daemon=True) for _ in range(self.workers)]
+        backlog = iter(backlog)  # all threads take from one iterator
+        threads = [threading.Thread(target=self._judge_all, args=(backlog,), daemon=True) for _ in range(self.workers)]
         if generate is not None:
             self._generating.set()
             threads.append(threading.Thread(target=self._generate_all, args=(generate,), daemon=True))
@@ -122,14 +121,14 @@ class Pipeline:
                 return True
         return False
 
-    def _take(self) -> GeneratedSample | None:
+    def _take(self, backlog: Iterator[GeneratedSample]) -> GeneratedSample | None:
         """The next sample to judge. New samples come first, so that the model never waits for the backlog."""
         while not self._stopped():
             still_generating = self._generating.is_set()  # read before the queue, so that the last sample is not missed
             with suppress(queue.Empty):
                 return self._queue.get_nowait()
             with self._lock:
-                waiting = next(self._backlog, None)
+                waiting = next(backlog, None)
             if waiting is not None:
                 return waiting
             if not still_generating:
@@ -138,12 +137,10 @@ class Pipeline:
                 return self._queue.get(timeout=_POLL_S)
         return None
 
-    def _judge_all(self) -> None:
+    def _judge_all(self, backlog: Iterator[GeneratedSample]) -> None:
         try:
-            while (generated := self._take()) is not None:
+            while (generated := self._take(backlog)) is not None:
                 self._judge(generated)
-        except Cancelled:
-            return
         except BaseException as error:
             self._error = self._error or error
 
