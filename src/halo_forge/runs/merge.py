@@ -29,10 +29,9 @@ from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hard
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
-from halo_forge.runs.resume import FINGERPRINT
+from halo_forge.runs.resume import FINGERPRINT, started_run
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
-from halo_forge.store.files import store_errors
 from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
 from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
@@ -126,9 +125,8 @@ def merge(
     official = official_outputs(merged) if instance_ids(problems.problems) else []
     shard_files = [path for shard in shards for path in shard.files.all()]
     declare(reads=[source, *shard_files], writes=[*run_outputs(merged), *official, page])
-    with store_errors(merged):
-        stored = read_identity(files)
-    if stored is not None and (changes := run_differences(stored, identity)):
+    stored = started_run(files)
+    if stored and (changes := run_differences(stored, identity)):
         what = f"{files.run} belongs to a run with other settings ({join_differences(changes)})"
         raise StoreError(f"{what}; choose another --output")
 

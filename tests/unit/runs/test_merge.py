@@ -290,3 +290,10 @@ def test_earlier_verdicts_of_a_problem_that_its_shard_cannot_judge_now_do_not_co
     run_shards()
     result = merged()
     assert (passes(result), result.unscored, result.missing) == ({"b": (2, 1)}, 2, 0)
+
+
+def test_a_run_that_ended_before_its_first_sample_is_no_obstacle() -> None:
+    run_shards(samples=1)
+    write_lines("r.run.json", [read_json("parts/1.run.json")])
+    edit("r.run.json", "sampling", "seed", to=1)
+    assert merged(output="r.json").samples.total == 2
