@@ -58,9 +58,8 @@ def run_outputs(result: Path) -> list[Output]:
     """The files of the run whose result file is `result`, with those of its later tries."""
     files = RunFiles.of(result)
     _refuse_twin(result)
-    record = _record_output(files)
     outputs = [
-        record,
+        _record_output(files),
         Output(result, _is_result),
         Output(files.samples, _IS_SAMPLES),
         Output(files.generated, _IS_SAMPLES),
