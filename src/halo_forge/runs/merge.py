@@ -22,17 +22,16 @@ from halo_forge.results import load_results
 from halo_forge.results.hardware.session import decode_session, encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
-from halo_forge.results.swe_bench import instance_ids
+from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.identity import combined_model, load_time, problem_hashes, run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
-from halo_forge.runs.resume import FINGERPRINT
+from halo_forge.runs.resume import FINGERPRINT, started_run
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
-from halo_forge.store.files import store_errors
 from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
 from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
@@ -126,9 +125,8 @@ def merge(
     official = official_outputs(merged) if instance_ids(problems.problems) else []
     shard_files = [path for shard in shards for path in shard.files.all()]
     declare(reads=[source, *shard_files], writes=[*run_outputs(merged), *official, page])
-    with store_errors(merged):
-        stored = read_identity(files)
-    if stored is not None and (changes := run_differences(stored, identity)):
+    stored = started_run(files)
+    if stored and (changes := run_differences(stored, identity)):
         what = f"{files.run} belongs to a run with other settings ({join_differences(changes)})"
         raise StoreError(f"{what}; choose another --output")
 
@@ -155,7 +153,9 @@ def merge(
             measured=read_hardware_sessions(store),
             load_s=load_time(identity) if is_timed else None,
         )
-        result = deliver(add_tries(result, problems, store, prices), problems, store, listener, advice=_RESUME_ADVICE)
+        result = add_tries(result, problems, store, prices)
+        model_names = _model_names(shards) if "samples_file" in run else None
+        result = deliver(result, problems, store, listener, advice=_RESUME_ADVICE, model_names=model_names)
     if page is not None:
         write_page(page.path, merged, listener)
     return result
@@ -253,11 +253,19 @@ def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult]) ->
 
 
 def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult], store: RunStore) -> ProblemSet:
-    """Mark the problems without a sample. Their shard is complete, so its machine could not judge them."""
-    judgeable = {problem.id for problem in problems.problems if problem.fault is None}
-    unsampled = judgeable - {problem_id for problem_id, _ in store.judged_keys}
-    faults = {name: f"see {shard.path}" for shard in shards for name in unsampled.intersection(shard.scope.problems)}
+    """Mark the problems that a shard has not tried to judge. It is complete, so its machine could not judge them."""
+    failed = {judged.sample.problem_id for judged in store.read_judged() if judged.verdict.score is None}
+    # Its files may still have verdicts from an earlier session, so only its result shows what counts.
+    counted = {count.hash for shard in shards for count in (shard.result.problems or {}).values() if count.n}
+    untried = {p.id for p in problems.problems if p.fault is None and p.hash not in counted} - failed
+    faults = {name: f"see {shard.path}" for shard in shards for name in untried.intersection(shard.scope.problems)}
     return mark_unjudgeable(problems, faults, allow_all=True)
+
+
+def _model_names(shards: Sequence[_ShardResult]) -> dict[str, str]:
+    """For each SWE-bench instance, the model that its scored prediction names. A file may mix models."""
+    files = (official_folder(shard.files.result) / PREDICTIONS for shard in shards)
+    return {line["instance_id"]: line[MODEL_KEY] for file in files for line in intact_lines(file, decode_line)}
 
 
 def _combined(settings: Sequence[JSONObject]) -> JSONObject:

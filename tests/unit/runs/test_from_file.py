@@ -7,6 +7,7 @@ import os
 import threading
 from datetime import date
 from pathlib import Path
+from typing import Any
 
 import pyarrow
 import pyarrow.parquet
@@ -157,7 +158,7 @@ def test_the_plan_warns_of_problems_that_cannot_be_judged(monkeypatch: pytest.Mo
 def test_a_count_tells_a_grown_file_from_a_changed_one() -> None:
     problems = load_problems("p.jsonl")
     counted = CountedSamples.count("s.jsonl", problems)
-    assert (counted.total, counted.size, counted.sha256) == (3, Path("s.jsonl").stat().st_size, sha256())
+    assert (counted.total, counted.sha256) == (3, sha256())
     assert CountedSamples.counted_before("s.jsonl", sha256(), 3) == counted
     assert CountedSamples.counted_before("s.jsonl", "other", 3) is None
     assert CountedSamples.counted_before(".", sha256(), 3) is None
@@ -176,7 +177,7 @@ def test_a_folder_of_samples_must_not_change() -> None:
     Path("s/a").mkdir(parents=True)
     Path("s/a/0.sh").write_text("echo ok")
     counted = CountedSamples.count("s", load_problems("p.jsonl"))
-    assert counted == CountedSamples("s", 1, 0, counted.sha256, counted.sha256)
+    assert counted == CountedSamples("s", 1, counted.sha256, counted.sha256)
     assert (len(counted.sha256), counted.has_grown()) == (64, False)
     Path("s/a/1.sh").write_text("echo no")
     assert refusal(counted.has_grown, kind=SampleFileError) == CHANGED.replace("s.jsonl", "s")
@@ -219,3 +220,24 @@ def test_a_date_in_a_table_of_samples_becomes_text_in_their_results() -> None:
     pyarrow.parquet.write_table(pyarrow.Table.from_pylist([SAMPLES[1] | {"day": date(2025, 1, 31)}]), "s.parquet")
     run(samples_file="s.parquet", results_jsonl=True)
     assert [(line["day"], line["passed"]) for line in read_lines("s_results.jsonl")] == [("2025-01-31", True)]
+
+
+def test_a_shard_that_has_lost_all_its_samples_has_changed() -> None:
+    run(samples_file="s.jsonl", shard="1/2")
+    write_lines("s.jsonl", SAMPLES[:1])
+    assert refusal(run, samples_file="s.jsonl", shard="1/2") == other_run("samples_file: sample 0 of 'a' has changed")
+
+
+def test_corrected_problems_set_an_earlier_scored_run_aside_but_not_that_of_a_model() -> None:
+    def store_with_misread_tests(**settings: Any) -> None:
+        run(fresh=True, **settings)
+        stored = read_json("r.run.json") | {"format": 5}
+        stored["problems"]["hashes"]["a"] = "misread"
+        write_lines("r.run.json", [stored])
+
+    store_with_misread_tests()
+    assert "belongs to a run with other settings" in refusal(run, samples_file="s.jsonl")
+
+    store_with_misread_tests(samples_file="s.jsonl")
+    write_lines("s.jsonl", SAMPLES[1:])
+    assert plan(samples_file="s.jsonl").runs[0].samples == run(samples_file="s.jsonl")[0].samples.total == 2
