@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import ast
 import hashlib
-import re
 import warnings
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
@@ -20,6 +19,7 @@ from dataclasses import dataclass
 
 from halo_forge.answers.extract import extract_code, with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
+from halo_forge.answers.extract.literals import LITERAL, end_of_literal
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep, References
@@ -55,10 +55,7 @@ def reward(verdict: Verdict) -> float:
             return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
-_STRING = r"""(?:"(?:\\.|[^"\\\n])*+"|'(?:\\.|[^'\\\n])*+')"""
-_C_COMMENT = re.compile(rf"({_STRING})|//[^\n]*|/\*.*?\*/", re.DOTALL)
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
-_HASH_COMMENT = re.compile(r"(?m)^\s*#[^\n]*")  # a line that is only a comment
 
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
@@ -96,9 +93,13 @@ def _syntax_tree(code: str) -> str:
 
 
 def _without_comments(code: str, language: Language) -> str:
-    if language.info.comment == "#":
-        return " ".join(_HASH_COMMENT.sub(" ", code).split())
-    return " ".join(_C_COMMENT.sub(lambda match: match[1] or " ", code).split())  # strings stay
+    pattern = LITERAL.get(language, LITERAL[language.info.syntax])
+    parts, end = [], 0
+    while opening := pattern.search(code, end):
+        start, end = end, end_of_literal(opening, language, opening.end(), len(code)) or len(code)
+        is_comment = opening[0].startswith((language.info.comment, "/*"))
+        parts.append(code[start : opening.start() if is_comment else end])
+    return " ".join("".join([*parts, code[end:]]).split())
 
 
 @dataclass(frozen=True, slots=True)

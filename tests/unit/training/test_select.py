@@ -67,6 +67,19 @@ def test_other_languages_go_by_their_text() -> None:
     assert bare("# says\necho 1", Language.BASH) == bare("echo   1", Language.BASH)
 
 
+@pytest.mark.parametrize(
+    ("language", "code", "is_comment"),
+    [
+        (Language.BASH, "echo 1 # WORD", True),
+        (Language.RUST, "fn f<'a>() { // it's WORD\n}", True),
+        (Language.BASH, "cat <<END\n# WORD\nEND", False),
+        (Language.JAVASCRIPT, "console.log(`http://WORD`)", False),
+    ],
+)
+def test_each_language_has_its_own_comments_and_strings(language: Language, code: str, is_comment: bool) -> None:
+    assert (bare(code, language) == bare(code.replace("WORD", "other"), language)) == is_comment
+
+
 @pytest.mark.parametrize("depth", [1200, 2500, 4000])
 @pytest.mark.parametrize("code", ["x = 1" + "+1" * 9, "x = -" + "-" * 9, "x = a" + ".b" * 9])
 def test_what_is_too_deep_for_a_tree_goes_by_its_text(code: str, depth: int) -> None:
