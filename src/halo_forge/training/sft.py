@@ -233,6 +233,6 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
 
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
-    """The identity without what may differ for the same model, such as the path of a file with the same content."""
+    """The identity without what may differ for the same model, such as how it and the data file were typed."""
     data = {"data": None} if identity.get("data_sha256") else {}
-    return identity | data | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}
+    return identity | data | {"model": None, "settings": identity["settings"] | {"steps": None, "micro_batch": None}}

@@ -194,5 +194,8 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
     record = {"asked": asked(), "halo_forge": __version__, "training": {"examples": 24, "steps": 30}}
     place.record.write_text(json.dumps(record))
     _refuse_other_settings(place, asked(f"{tmp_path}/./a.jsonl", micro_batch=1))
+    _refuse_other_settings(place, asked() | {"model": "m/"})
+    with pytest.raises(StoreError, match='base: "m" there'):
+        _refuse_other_settings(place, asked() | {"model": "other", "base": "other"})
     with pytest.raises(StoreError, match="steps: 30 there, 9 now"):
         _refuse_other_settings(place, asked(epochs=3))
