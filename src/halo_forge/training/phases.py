@@ -30,6 +30,7 @@ from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.learned import learned_at, record_learned
+from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
@@ -250,17 +251,17 @@ class PhaseRunner:
         if self._is_done(output):
             return
 
-        stored_identity = read_identity(RunFiles.of(output))
+        started = started_run(RunFiles.of(output))  # not a teacher's run that failed before its first sample
         settings = self.plan.settings.given() | {"prompts": prompts, "only": ids, "seed": seed}
         settings["temperature"] = sampling.temperature
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if model == self.plan.base:  # a run that was started before keeps its name
-            settings["model_name"] = self.base_name if stored_identity is None else stored_identity["model"]["name"]
+            settings["model_name"] = started["model"]["name"] if started else self.base_name
         if one_try:
             settings["tries"] = None
         if not same_language:
             settings |= FOR_OTHER_LANGUAGE
-        if stored_identity is None and self._has_fallen_back():
+        if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:
             settings["model"] = runnable_model

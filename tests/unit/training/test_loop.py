@@ -161,10 +161,12 @@ def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.Monkey
     run = runner(replace(PLAN, model="smollm2-135m", base=tmp_path / "0a1b"), tmp_path)
     run = replace(run, base_name="smollm2-135m-q8_0")  # its stand-in, if it could not be fetched
     (tmp_path / "old.run.json").write_text('{"model": {"name": "0a1b"}}')
-    for name in ("new.json", "old.json"):
+    (tmp_path / "old.samples.jsonl").write_text("{}\n")
+    (tmp_path / "empty.run.json").write_text('{"model": {"name": "a teacher that did not answer"}}')
+    for name in ("new.json", "old.json", "empty.json"):
         with pytest.raises(PhaseFailed):
             run.sample(tmp_path / "0a1b", "train", Path("ids"), Sampling(8, 0.8), 7, tmp_path / name)
-    assert [spec.model_name for spec in specs] == ["smollm2-135m-q8_0", "0a1b"]
+    assert [spec.model_name for spec in specs] == ["smollm2-135m-q8_0", "0a1b", "smollm2-135m-q8_0"]
 
 
 @pytest.mark.parametrize(
