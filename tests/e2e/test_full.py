@@ -70,7 +70,7 @@ def losses(halo: CommandLine, output: str) -> Any:
 @pytest.mark.parametrize(
     ("options", "says"),
     [
-        (("--batch-size", "64"), "even if every sample is right, 24 answers are 10 steps"),
+        (("--batch-size", "64"), "even if every sample is right, 24 examples are 10 steps"),
         pytest.param(("--train-gpus", "4"), "--train-gpus 4: torch finds", marks=pytest.mark.nightly),
     ],
 )

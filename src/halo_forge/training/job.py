@@ -91,8 +91,8 @@ class TrainSettings:
         if (remedy := self.remedy(examples, processes)) is not None:
             passes = math.ceil(steps / self.pass_steps(examples))
             raise TrainingError(
-                f"{pluralise(examples, 'answer')} {'is' if examples == 1 else 'are'} {steps} steps in {passes} passes, "
-                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more answers"
+                f"{pluralise(examples, 'example is', 'examples are')} {steps} steps in {passes} passes, "
+                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more examples"
             )
         return steps
 
@@ -114,7 +114,7 @@ class TrainSettings:
                 f"change a model; --epochs {enough_epochs} would be enough"
             )
         if steps >= self.epochs * steps_per_pass + 1:
-            return f"note: there are few answers, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
+            return f"note: there are few examples, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
         return None
 
     def total_steps(self, examples: int) -> int:

@@ -64,7 +64,7 @@ def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidat
 
 def test_references_count_towards_enough_steps() -> None:
     few = replace(PLAN, train=tuple("abcdef"), drawn=Sampling(1, 0.8))
-    with pytest.raises(UserError, match="even if every sample is right, 6 answers"):
+    with pytest.raises(UserError, match="even if every sample is right, 6 examples"):
         check_enough_steps(few)
     check_enough_steps(replace(few, rules=SelectionRules(references=References.ALL)))
 

@@ -97,7 +97,7 @@ def test_layers_are_recorded_only_if_they_are_not_the_default() -> None:
 
 
 def test_too_few_steps_in_more_than_a_pass() -> None:
-    with pytest.raises(TrainingError, match="80 answers are 11 steps in 2 passes"):
+    with pytest.raises(TrainingError, match="80 examples are 11 steps in 2 passes"):
         TrainSettings(epochs=1.05, steps=1).planned_steps(80)
 
 
