@@ -24,7 +24,7 @@ from halo_forge.verifiers.verdict import judge
 def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     """A problem's reference in the model's prompt style; ``None`` if it has none that can be written so."""
     program = problem.reference_program
-    if program is None or problem.is_tree or problem.fault is not None:
+    if program is None or problem.is_tree:
         return None
 
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
@@ -55,6 +55,8 @@ def passing_references(
         def check(problem: Problem) -> TrainingCandidate | str:
             if cancel.is_set():
                 raise Cancelled("stopped")
+            if problem.fault is not None:
+                return "not judged"
             if (answer := as_answer(problem, tokenizer)) is None:
                 return "missing" if problem.solution is None else "not in the form of an answer"
             if looks_up_tests(problem, answer.text):

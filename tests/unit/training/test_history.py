@@ -7,6 +7,7 @@ import textwrap
 import threading
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -15,12 +16,14 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.runs.learned import learned_at, learned_caveats, record_learned
+from halo_forge.runs.spec import JudgingSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.held_out import TRAINING_SETS, is_known_set, not_learned, without_duplicates, without_own_tests
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
+from halo_forge.training.references import passing_references
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
 from halo_forge.types.events import Event, ignore
@@ -141,3 +144,12 @@ def test_the_folder_of_its_cycle_says_what_a_model_of_version_1_1_has_learned() 
     seen = among(problems, learned_at(EARLIER / "training/cycle_1/final_model"))
     assert [one.id for one in seen] == (EARLIER / "training/train.ids").read_text().split()
     assert learned_at(EARLIER / "model") == []
+
+
+@pytest.mark.slow
+def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
+    demo, events = load_problems("demo-train", 1), list[Event]()
+    broken = replace(demo, problems=(replace(demo.problems[0], fault="a package is missing"),))
+    tokenizer: Any = None  # no answer is written
+    assert passing_references(broken, tokenizer, JudgingSettings(workers=1), events.append, threading.Event()) == []
+    assert events[-1].text == "0 references can be learned; left out: 1 not judged"
