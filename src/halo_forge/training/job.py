@@ -79,6 +79,9 @@ class TrainSettings:
         """Examples per forward pass: the largest number up to `micro_batch` that divides the batch evenly."""
         return next(n for n in range(min(self.micro_batch, self.batch), 0, -1) if self.batch % n == 0)
 
+    def shared_by(self, processes: int) -> TrainSettings:
+        return replace(self, batch=max(1, self.batch // processes))
+
     def pass_steps(self, examples: int) -> int:
         """Optimiser steps in one pass over this many examples."""
         return math.ceil(examples / self.batch)
@@ -259,7 +262,7 @@ def check_figures(figures: TrainFigures) -> None:
 
 def memory_advice(job: Job, stage: str) -> str:
     """What to do if memory ran out in this stage of a job."""
-    at_once = job.settings_of_one_process.at_once
+    at_once = job.settings.shared_by(job.processes).at_once
     if stage == TRAINING_STAGE and at_once > 1:
         return f"give --micro-batch {at_once // 2}"
     return "free some memory, or train a smaller model"
@@ -308,10 +311,6 @@ class Job:
     settings: TrainSettings
     processes: int = 1
     trial: bool = False
-
-    @property
-    def settings_of_one_process(self) -> TrainSettings:
-        return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
 
     def write(self, path: Path) -> None:
         files.atomic_write(path, [json.dumps(asdict(self), default=str).encode()])

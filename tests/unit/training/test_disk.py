@@ -15,7 +15,10 @@ from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import ADAPTER, FINAL_MODEL
 from halo_forge.training.merged import drop_merged_weights
 from halo_forge.training.plan import CyclePaths
+from halo_forge.training.raft import execute, preview
 from halo_forge.training.resources import DiskNeeds
+from halo_forge.training.spec import RaftSpec
+from halo_forge.types.events import ignore
 
 GB = 10**9
 FIVE_CYCLES = DiskNeeds(5, 15 * GB, keep=KeepMerged.ALL)
@@ -57,3 +60,11 @@ def test_a_cycle_without_its_merged_weights_is_complete_and_has_all_its_names(tm
     (paths.final_model / MODEL_FILE).write_text("mine")
     drop_merged_weights(paths)
     assert (paths.final_model / MODEL_FILE).read_text() == "mine"
+
+
+def test_the_memory_note_counts_the_thinking_and_the_examples_of_one_gpu(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(preview, "training_memory", lambda base, tokens: (GB, GB))  # it needs transformers
+    spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, think_budget=8000, train_gpus=4)
+    problems = execute._choose_problems(spec, ignore)
+    memory, _ = preview._training_notes(execute._plan(spec, Path(), problems), problems.parts, FIVE_CYCLES)
+    assert "for 2 examples of 8," in memory

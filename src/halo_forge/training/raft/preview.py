@@ -26,7 +26,7 @@ from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
-from halo_forge.solvers.prompts import longest_prompt
+from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.training.done_marker import is_complete
@@ -236,8 +236,8 @@ def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...
     if not disk.trainings:
         return ()
     sampling = student_sampling(plan)
-    length = longest_prompt(parts.train, sampling) // BYTES_PER_TOKEN + sampling.max_tokens
-    at_once = plan.training.at_once
+    length = longest_prompt(parts.train, sampling) // BYTES_PER_TOKEN + longest_answer(parts.train, sampling)
+    at_once = plan.training.shared_by(plan.processes).at_once
     bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
     models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
     option = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
@@ -263,7 +263,7 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> 
 
     bounds = []
     for share in _USED_SHARES:
-        answer = share * sampling.max_tokens
+        answer = share * sampling.max_total_tokens
         generated = answer * sum(run.samples - run.generated for run in runs)
         examples = math.ceil(share * plan.most_examples)
         trained = trainings * plan.training.total_steps(examples) * plan.training.batch * (prompt + answer)

@@ -155,7 +155,7 @@ class LoraTrainer:
             {"input_ids": example.input_ids, "labels": [self._end_map.get(label, label) for label in example.labels]}
             for example in self.examples
         ]
-        per_process = self.job.settings_of_one_process
+        per_process = self.job.settings.shared_by(self.job.processes)
         longest = max(len(example.input_ids) for example in self.examples)
         self._uses_checkpointing = needs_checkpointing(self.model, per_process.at_once, longest, self._free_memory())
         if self.job.trial and not self._uses_checkpointing:
