@@ -46,3 +46,9 @@ def test_sft_learns_a_problem_set_and_a_run_warns_of_it(halo: CommandLine) -> No
     assert learned(halo, "out") == {"easy": b"'x'", "hard": b"'x'"}
     run = "benchmark run -m out -p set.jsonl --greedy --max-tokens 1 --engine transformers"
     assert "the model was trained on 2 of 3 problems" in halo(*run.split()).out
+
+
+@pytest.mark.parametrize("option", ["--stop-after-code", "--agent-format=text"])
+def test_a_dry_run_refuses_a_base_model_where_the_run_would(halo: CommandLine, option: str) -> None:
+    answer = halo("benchmark", "full", *TRAINING, "-p", "set.jsonl", "--engine", "transformers", option, "--dry-run")
+    assert "this model gets completion prompts" in answer.complaint

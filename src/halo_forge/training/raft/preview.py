@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from statistics import fmean
 from typing import Any
@@ -18,6 +19,7 @@ from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models import gguf
 from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, local_path, missing_download
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
@@ -169,11 +171,21 @@ def _plan_student(
     if path is not None and path.is_file():  # a GGUF file, which is unpacked only when the run starts
         return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
     base = path or fetch(str(source.hub_id))
-    sampling = student_sampling(plan)
-    if sampling.offers_tools:  # the file for llama.cpp is not written yet
-        check_tool_calling(base, load_tokenizer(base, sampling))
-        return base, EnginePlan(settings.engine), []
-    return base, *_plan_engine(find_model(str(base), settings.engine), settings, problems)
+    tokenizer = partial(load_tokenizer, base, student_sampling(plan))
+    return base, _checked_student(replace(plan, base=base), problems, tokenizer), []
+
+
+def _checked_student(plan: Plan, problems: Sequence[Problem], tokenizer: Callable[[], PromptTokenizer]) -> EnginePlan:
+    """The engine's plan for `plan.base`. Raises `UserError` if that model can't be sampled as the run requires."""
+    if student_sampling(plan).offers_tools:  # the file for llama.cpp is not written yet
+        check_tool_calling(plan.base, tokenizer())
+        return EnginePlan(plan.settings.engine)
+
+    engine, _ = _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
+    style = tokenizer().style  # loading it refuses a model that does not chat, if an agent needs that
+    if plan.stop_after_code and style is not PromptStyle.CHAT:
+        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
+    return engine
 
 
 def dry_run_preview(setup: Setup) -> DryRun:
@@ -207,23 +219,14 @@ def dry_run_preview(setup: Setup) -> DryRun:
 def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listener) -> tuple[str, ...]:
     """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
     plan, paths, parts = setup.plan, setup.paths, setup.parts
-    sampling, tokenizer = student_sampling(plan), trainer.load_tokenizer
-    assert tokenizer is not None
-    if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
-        tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
-    if plan.stop_after_code and tokenizer().style is not PromptStyle.CHAT:
-        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
-    if sampling.offers_tools:
-        check_tool_calling(plan.base, tokenizer())
+    if not setup.spec.fresh and paths.cycle(1).figures.exists():  # the model has been sampled and trained already
+        return _training_notes(plan, parts, setup.checked_disk())
 
-    has_trained = not setup.spec.fresh and paths.cycle(1).figures.exists()
+    assert trainer.load_tokenizer is not None
     with waiting(listener, "checking the model"):
+        _checked_student(plan, parts.train, trainer.load_tokenizer)
         disk = setup.checked_disk()
-        if has_trained:
-            return _training_notes(plan, parts, disk)
         check_enough_steps(plan)
-        if not sampling.offers_tools:  # raises if no engine can sample the model
-            _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
         notes = _training_notes(plan, parts, disk)
 
     listener(Note("trying a step of training"))
