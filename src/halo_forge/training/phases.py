@@ -44,7 +44,7 @@ from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Listener
+from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -151,33 +151,31 @@ class Trainer:
         if self.processes > 1:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
         errors: list[str] = []
-        stages = ["starting the trainer"]
+        listener, stages = self.progress.listener, ["starting the trainer"]
 
         def on_line(line: str) -> None:
             try:
                 message = json.loads(line)
             except ValueError:
                 return  # output of a library, not one of our messages
-            if "step" in message:
-                number, steps, loss, norm, rate = message["step"]
-                self.progress.step(TrainingStep(number, loss, norm, rate), steps)
-            elif "stage" in message:
-                stages.append(message["stage"])
-                self.progress.stage(message["stage"])
-            elif "note" in message:
-                self.progress.note(message["note"])
-            elif "failed" in message:
-                errors.append(message["failed"])
-            elif "out_of_memory" in message:
-                errors.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
+            match message:
+                case {"step": [number, steps, loss, norm, rate]}:
+                    self.progress.step(TrainingStep(number, loss, norm, rate), steps)
+                case {"stage": stage}:
+                    stages.append(stage)
+                    listener(Waiting(stage))
+                case {"note": text}:
+                    listener(Note(text))
+                case {"failed": reason}:
+                    errors.append(reason)
+                case {"out_of_memory": _}:
+                    errors.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
-        self.progress.stage(stages[0])
         try:
-            status = child.listen(command, self.cancel, on_line, log)
+            with waiting(listener, stages[0]):
+                status = child.listen(command, self.cancel, on_line, log)
         except ChildHung as hung:
             raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
-        finally:
-            self.progress.ended()
         if errors or status:
             raise TrainingError(errors[0] if errors else _exit_message(job, status, stages[-1], log_path))
 

@@ -8,7 +8,7 @@ from halo_forge.errors import pluralise
 from halo_forge.report.numbers import format_seconds
 from halo_forge.training.job import TrainingStep
 from halo_forge.types import JSONObject
-from halo_forge.types.events import Done, Listener, Note, Phase, Waiting
+from halo_forge.types.events import Listener, Note, Phase
 
 _STEP_NOTE_INTERVAL_S = 10.0  # the minimum time between two notes about training steps
 _SHOWN_LINES = 6  # the most lines to show of each kept sample
@@ -18,23 +18,13 @@ class TrainingProgress:
     """Converts the phases and steps of a RAFT or SFT run into events for a listener."""
 
     def __init__(self, listener: Listener) -> None:
-        self._listener = listener
+        self.listener = listener
         self._started = self._last_note = time.monotonic()
         self._first_step: tuple[int, float] | None = None  # its number (above 1 on resuming) and its time
 
     def phase(self, title: str) -> None:
-        self._listener(Phase(title, time.monotonic() - self._started))
+        self.listener(Phase(title, time.monotonic() - self._started))
         self._first_step = None
-
-    def stage(self, title: str) -> None:
-        """Report the start of a slow operation, such as merging. It lasts until the next one, or until `ended`."""
-        self._listener(Waiting(title))
-
-    def ended(self) -> None:
-        self._listener(Done())
-
-    def note(self, text: str) -> None:
-        self._listener(Note(text))
 
     def step(self, step: TrainingStep, steps: int) -> None:
         now = time.monotonic()
@@ -48,16 +38,16 @@ class TrainingProgress:
         if step.number > first_number:
             seconds_per_step = (now - first_time) / (step.number - first_number)
             line += f" · about {format_seconds(seconds_per_step * (steps - step.number))} left"
-        self._listener(Note(line))
+        self.listener(Note(line))
 
     def kept(self, selection: JSONObject) -> None:
         """Report a cycle's training samples. `selection` is the content of its ``selection.json``."""
         dropped = ", ".join(f"{count} {why}" for why, count in selection["dropped"].items() if count)
         later_tries_note = f", {selection['repaired']} of them later tries" if "repaired" in selection else ""
         kept = f"{pluralise(selection['kept'], 'sample')} of {pluralise(selection['problems'], 'problem')}"
-        self._listener(Note(f"kept {kept}{later_tries_note}; left out: {dropped or 'none'}"))
+        self.listener(Note(f"kept {kept}{later_tries_note}; left out: {dropped or 'none'}"))
         for note in selection.get("notes", ()):
-            self._listener(Note(note))
+            self.listener(Note(note))
         for text in selection["shown"]:
             lines = [f"  │ {line}" for line in text.strip().splitlines()[:_SHOWN_LINES]]
-            self._listener(Note("\n".join([*lines, "  ╵"])))
+            self.listener(Note("\n".join([*lines, "  ╵"])))

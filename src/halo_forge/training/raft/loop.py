@@ -52,6 +52,7 @@ from halo_forge.training.select import (
 )
 from halo_forge.training.summary import all_tries, measurements, record_groups, summary
 from halo_forge.types import JSONObject, Problem
+from halo_forge.types.events import Note
 from halo_forge.version import __version__
 
 _SHAM_CYCLE = 0  # the cycle number in the sham's record
@@ -124,7 +125,7 @@ class Cycles:
         count = sum(problem.solution is not None and not problem.is_tree for problem in unsolved)
         if 2 * count > len(self.problems):
             what = f"{count} of {len(self.problems)} problems are unsolved, and have a reference"
-            self.runner.progress.note(f"note: {what}; --references unsolved learns those too")
+            self.runner.listener(Note(f"note: {what}; --references unsolved learns those too"))
 
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
         """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
