@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +11,11 @@ import pytest
 
 from e2e.conftest import CommandLine
 from e2e.test_full import TRAINABLE, WORDS, refused
+from halo_forge.models.gguf import read_header
+from halo_forge.models.gguf_export.tools import LlamaCppTools
+from halo_forge.models.registry import find_model
 from halo_forge.training.examples import IGNORED, read_examples
+from halo_forge.training.raft.agent import as_gguf
 from support.agents import FIX, call, project, said, scripted
 from support.patience import LONG_S
 from support.serving import serving
@@ -110,3 +115,19 @@ def test_a_dry_run_plans_episodes_and_checks_the_template(halo: CommandLine, sma
 
     complaint = refused(halo, *FULL, "--model", str(small_directory), "--dry-run").complaint
     assert "chat template ignores tools; add --agent-format text" in complaint
+
+
+@pytest.mark.usefixtures("tokenizer")
+def test_an_adapter_can_call_tools(halo: CommandLine) -> None:
+    """It may be the base model, or a cycle that --keep-merged chosen has reduced to its adapter."""
+    import peft
+    import transformers
+
+    adapter, model = (
+        halo.directory / "lora",
+        transformers.AutoModelForCausalLM.from_pretrained(halo.directory / "model"),
+    )
+    peft.get_peft_model(model, peft.LoraConfig(target_modules=["q_proj"])).save_pretrained(adapter)
+    tools = LlamaCppTools(None, threading.Event())
+    with as_gguf(find_model(str(adapter)), tools, halo.directory / "tmp.gguf", adapter) as file:
+        assert read_header(file).values["general.architecture"] == "llama"

@@ -15,6 +15,7 @@ from typing import TypeVar
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.directories import resolve, short_name
+from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.hub import fetch
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -24,7 +25,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.conversation import BASH
 from halo_forge.training.conversations import shows_tools
-from halo_forge.training.gguf_export import gguf_file
+from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.plan import Plan
 from halo_forge.training.resume import StoredDefaults
 from halo_forge.training.spec import RaftSettings
@@ -86,13 +87,12 @@ def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
 
 
 @contextlib.contextmanager
-def as_gguf(source: ModelSource, folder: Path, model: Path) -> Iterator[Path]:
-    """Convert the checkpoint `model` to a GGUF file in the temporary `folder`. `source` is the base model."""
-    from halo_forge.models.gguf_export.write import export_gguf
-
+def as_gguf(source: ModelSource, tools: LlamaCppTools, folder: Path, model: Path) -> Iterator[Path]:
+    """Convert a checkpoint or an adapter to a GGUF file in the temporary `folder`. `source` is the base model."""
     file = folder / f"{short_name(model)}.gguf"
+    folder.mkdir(exist_ok=True)
     try:
-        export_gguf(model, file, _GGUF_FILE_TYPE, gguf_file(source))
+        Exporter(_GGUF_FILE_TYPE, source, tools).write(model, file)
         yield file
     finally:
         shutil.rmtree(folder, ignore_errors=True)

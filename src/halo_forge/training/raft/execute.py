@@ -13,6 +13,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.errors import PhaseFailed, UserError, pluralise
+from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.preview import missing_download
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import ProblemSet, load_problems
@@ -263,6 +264,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     for note in notes:
         listener(Note(f"plan: {note}"))
 
+    tools = LlamaCppTools(None, cancel) if setup.exporter is None else setup.exporter.tools
     base_results = [paths.baseline, paths.base_dev]
     if plan.teacher is None:
         base_results.append(paths.cycle(1).samples)
@@ -276,7 +278,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         base_results=base_results,
         base_name=source.name,
         allow_in_process=spec.allow_in_process,
-        as_gguf=partial(as_gguf, source, paths.gguf_folder) if sampling.offers_tools else None,
+        as_gguf=partial(as_gguf, source, tools, paths.gguf_folder) if sampling.offers_tools else None,
     )
     train_by_id = {problem.id: problem for problem in setup.parts.train}
 
