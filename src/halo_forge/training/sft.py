@@ -26,7 +26,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.runs.inputs import trainable
+from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences
@@ -73,9 +73,9 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
         Cancelled: `cancel` was set.
     """
     check_installed()
-    source = find_model(str(spec.model))
     paths = SftPaths(Path(spec.output))
     _refuse_other_uses(paths.root)
+    source = download_model(find_model(str(spec.model)), listener, cancel)  # another file may stand in for it
     base = trainable(source, listener, cancel)
     outputs = training_outputs(paths, exports=spec.export is not None)
     declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=outputs)

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import json
 import shutil
+import threading
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from halo_forge.errors import StoreError, UserError
+from halo_forge.errors import ModelError, StoreError, UserError
+from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.directories import model_directory
+from halo_forge.models.registry import ModelSource
+from halo_forge.runs import inputs
 from halo_forge.store.ownership import declare
-from halo_forge.training import done_marker
+from halo_forge.training import done_marker, sft
 from halo_forge.training.outputs import model_folders, raft_outputs, training_outputs
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.sft import (
@@ -22,6 +26,7 @@ from halo_forge.training.sft import (
     _refuse_other_uses,
 )
 from halo_forge.training.spec import SftSpec, weight_type
+from halo_forge.types.events import ignore
 from halo_forge.version import __version__
 
 PLAIN = {"model": "m", "data": "a.jsonl"}
@@ -199,3 +204,23 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
         _refuse_other_settings(place, asked() | {"model": "other", "base": "other"})
     with pytest.raises(StoreError, match="steps: 30 there, 9 now"):
         _refuse_other_settings(place, asked(epochs=3))
+
+
+def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An export copies the tokenizer from that file, and the trained model's lineage starts with its hash."""
+
+    def fetch(model: BuiltInModel, *_: object) -> Path:
+        if model.fallback is not None:
+            raise ModelError("the hub lacks it")
+        return tmp_path / model.file
+
+    def trainable(source: ModelSource, *_: object) -> Path:
+        raise UserError(f"unpacking {source.path}")
+
+    monkeypatch.setattr(inputs, "_built_in_file", fetch)
+    monkeypatch.setattr(sft, "check_installed", lambda: None)
+    monkeypatch.setattr(sft, "trainable", trainable)
+    with pytest.raises(UserError, match=r"unpacking .*Q8_0\.gguf"):
+        sft.execute(SftSpec(model="smollm2-135m", data="a.jsonl", output=tmp_path), ignore, threading.Event())
