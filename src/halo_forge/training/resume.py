@@ -15,7 +15,7 @@ from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.outputs import run_outputs
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import differences, read_identity
+from halo_forge.store.identity import differences, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
 from halo_forge.store.ownership import Output, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
@@ -105,10 +105,8 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     if new["cycles"] < completed_cycles:
         changeable = tuple(name for name in changeable if name != "cycles")
     if refused := differences(_without(old, changeable), _without(new, changeable)):
-        raise StoreError(
-            f"{paths.root} holds a run with other settings ({'; '.join(refused[:6])}); choose another --output, or "
-            "keep it aside with --fresh"
-        )
+        advice = "choose another --output, or keep it aside with --fresh"
+        raise StoreError(f"{paths.root} holds a run with other settings ({join_differences(refused, 6)}); {advice}")
     return bool(differences(old, new)) or is_corrected
 
 

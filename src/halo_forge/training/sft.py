@@ -29,7 +29,7 @@ from halo_forge.problems.shown_tests import shown_tests_warning
 from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
-from halo_forge.store.identity import differences
+from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import declare, set_aside_from
 from halo_forge.training import done_marker
@@ -227,9 +227,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
         raise StoreError(f"{paths.record} is damaged; {advice}") from None
     if changes:
-        raise StoreError(
-            f"{paths.root} holds a model that was trained with other settings ({'; '.join(changes[:6])}); {advice}"
-        )
+        shown = join_differences(changes, limit=6)
+        raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
 
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
