@@ -50,6 +50,7 @@ from halo_forge.training.job import (
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
+from halo_forge.types.events import Done, Note, Waiting
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
 pytest.importorskip("gguf", reason="the model cannot be unpacked for training (gguf)")
@@ -615,13 +616,12 @@ class Watcher:
     def step(self, step: TrainingStep, steps: int) -> None:
         self.steps.append((step, steps))
 
-    def stage(self, title: str) -> None:
-        self.stages.append(title)
-
-    note = stage
-
-    def ended(self) -> None:
-        self.stages.append("ended")
+    def listener(self, event: Waiting | Note | Done) -> None:
+        match event:
+            case Waiting(title=text) | Note(text=text):
+                self.stages.append(text)
+            case Done():
+                self.stages.append("ended")
 
 
 Train = Callable[[TrainSettings, list[Example]], tuple[CyclePaths, Watcher]]

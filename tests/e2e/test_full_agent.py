@@ -123,10 +123,8 @@ def test_an_adapter_can_call_tools(halo: CommandLine) -> None:
     import peft
     import transformers
 
-    adapter, model = (
-        halo.directory / "lora",
-        transformers.AutoModelForCausalLM.from_pretrained(halo.directory / "model"),
-    )
+    adapter = halo.directory / "lora"
+    model = transformers.AutoModelForCausalLM.from_pretrained(halo.directory / "model")
     peft.get_peft_model(model, peft.LoraConfig(target_modules=["q_proj"])).save_pretrained(adapter)
     tools = LlamaCppTools(None, threading.Event())
     with as_gguf(find_model(str(adapter)), tools, halo.directory / "tmp.gguf", adapter) as file:
