@@ -96,9 +96,10 @@ def _without_comments(code: str, language: Language) -> str:
     pattern = LITERAL.get(language, LITERAL[language.info.syntax])
     parts, end = [], 0
     while opening := pattern.search(code, end):
-        start, end = end, end_of_literal(opening, language, opening.end(), len(code)) or len(code)
+        parts.append(code[end : opening.start()])
+        end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
         is_comment = opening[0].startswith((language.info.comment, "/*"))
-        parts.append(code[start : opening.start() if is_comment else end])
+        parts.append(" " if is_comment else code[opening.start() : end])
     return " ".join("".join([*parts, code[end:]]).split())
 
 
