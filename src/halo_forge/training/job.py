@@ -79,6 +79,9 @@ class TrainSettings:
         """Examples per forward pass: the largest number up to `micro_batch` that divides the batch evenly."""
         return next(n for n in range(min(self.micro_batch, self.batch), 0, -1) if self.batch % n == 0)
 
+    def shared_by(self, processes: int) -> TrainSettings:
+        return replace(self, batch=max(1, self.batch // processes))
+
     def pass_steps(self, examples: int) -> int:
         """Optimiser steps in one pass over this many examples."""
         return math.ceil(examples / self.batch)
@@ -91,8 +94,8 @@ class TrainSettings:
         if (remedy := self.remedy(examples, processes)) is not None:
             passes = math.ceil(steps / self.pass_steps(examples))
             raise TrainingError(
-                f"{pluralise(examples, 'answer')} {'is' if examples == 1 else 'are'} {steps} steps in {passes} passes, "
-                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more answers"
+                f"{pluralise(examples, 'example is', 'examples are')} {steps} steps in {passes} passes, "
+                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more examples"
             )
         return steps
 
@@ -114,7 +117,7 @@ class TrainSettings:
                 f"change a model; --epochs {enough_epochs} would be enough"
             )
         if steps >= self.epochs * steps_per_pass + 1:
-            return f"note: there are few answers, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
+            return f"note: there are few examples, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
         return None
 
     def total_steps(self, examples: int) -> int:
@@ -259,7 +262,7 @@ def check_figures(figures: TrainFigures) -> None:
 
 def memory_advice(job: Job, stage: str) -> str:
     """What to do if memory ran out in this stage of a job."""
-    at_once = job.settings_of_one_process.at_once
+    at_once = job.settings.shared_by(job.processes).at_once
     if stage == TRAINING_STAGE and at_once > 1:
         return f"give --micro-batch {at_once // 2}"
     return "free some memory, or train a smaller model"
@@ -308,10 +311,6 @@ class Job:
     settings: TrainSettings
     processes: int = 1
     trial: bool = False
-
-    @property
-    def settings_of_one_process(self) -> TrainSettings:
-        return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
 
     def write(self, path: Path) -> None:
         files.atomic_write(path, [json.dumps(asdict(self), default=str).encode()])

@@ -26,10 +26,10 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.runs.inputs import trainable
+from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
-from halo_forge.store.identity import differences
+from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import declare, set_aside_from
 from halo_forge.training import done_marker
@@ -73,9 +73,9 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
         Cancelled: `cancel` was set.
     """
     check_installed()
-    source = find_model(str(spec.model))
     paths = SftPaths(Path(spec.output))
     _refuse_other_uses(paths.root)
+    source = download_model(find_model(str(spec.model)), listener, cancel)  # another file may stand in for it
     base = trainable(source, listener, cancel)
     outputs = training_outputs(paths, exports=spec.export is not None)
     declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=outputs)
@@ -227,12 +227,11 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
         raise StoreError(f"{paths.record} is damaged; {advice}") from None
     if changes:
-        raise StoreError(
-            f"{paths.root} holds a model that was trained with other settings ({'; '.join(changes[:6])}); {advice}"
-        )
+        shown = join_differences(changes, limit=6)
+        raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
 
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
-    """The identity without what may differ for the same model, such as the path of a file with the same content."""
+    """The identity without what may differ for the same model, such as how it and the data file were typed."""
     data = {"data": None} if identity.get("data_sha256") else {}
-    return identity | data | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}
+    return identity | data | {"model": None, "settings": identity["settings"] | {"steps": None, "micro_batch": None}}
