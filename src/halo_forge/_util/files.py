@@ -19,7 +19,7 @@ import tomllib
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Protocol
+from typing import Any
 
 from pydantic_core import from_json
 
@@ -76,6 +76,8 @@ class _Utf16Reader:
         return self._text.read(size).encode()
 
 
+ByteStream = io.BufferedIOBase | _Utf16Reader  # an open file, compressed or not
+
 _EXTENSION = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|xlsx|parquet|arrow))?(\.gz)?$", re.IGNORECASE)
 _CSV_EXTENSION = re.compile(r"\.(csv|tsv)(\.gz)?$", re.IGNORECASE)
 
@@ -131,16 +133,6 @@ _ALL = -1  # as the size to read
 MULTILINE_JSON_MESSAGE = "JSON spread over several lines; write one object a line, as jq -c does"
 _UNEXPECTED_LIST_MESSAGE = "a list, where a JSON object is needed; write one object a line, as jq -c '.[]' does"
 _BAD_NUMBER_MESSAGE = "a number that JSON does not have (NaN, Infinity) or that is far too long; correct it"
-
-
-class ByteStream(Protocol):
-    """The methods that this module needs of an open file, compressed or not."""
-
-    def readline(self, size: int, /) -> bytes:
-        """The next line with its line ending, cut after `size` bytes; empty at the end of the file."""
-
-    def read(self, size: int, /) -> bytes:
-        """The next `size` bytes, or fewer at the end of the file; all that are left if `size` is -1."""
 
 
 def read_records(stream: ByteStream, source: Source) -> Iterator[Record]:
