@@ -173,9 +173,12 @@ def read_items(
         allows_multiline_object: whether the file may be a single pretty-printed JSON object.
     """
     lines = _numbered_lines(stream, source)
-    # The first non-blank line determines the format.
-    head = list(_through_first_nonblank(lines))
-    first_line_bytes = head[-1][1] if head else b""
+    head, first_line_bytes = [], b""
+    for number, first_line_bytes in lines:
+        head.append((number, first_line_bytes))
+        if first_line_bytes.strip():  # the first non-blank line determines the format
+            break
+
     if first_line_bytes.startswith(tables.MAGIC):  # Parquet or Arrow
         if isinstance(stream, io.BufferedReader) and stream.seekable():
             stream.seek(0)
@@ -213,13 +216,6 @@ def read_items(
 _IGNORED_LINE = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
 _OBJECT_START = re.compile(rb"\s*\{")
 _LIST_START = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # [{"id": …, but not a title such as [Draft]
-
-
-def _through_first_nonblank(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
-    for line in lines:
-        yield line
-        if line[1].strip():
-            return
 
 
 def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
