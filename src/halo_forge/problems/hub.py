@@ -73,6 +73,8 @@ class HubSet:
 
     def _fetched_files(self, *, reads_all: bool) -> Iterator[tuple[str, str]]:
         """Yield each file's name and its path in the hub's cache. Each file is downloaded just before it is yielded."""
+        from huggingface_hub import hf_hub_download
+
         are_all_checked = False
         for position, file in enumerate(self.files):
             advice = "try again with a network, or give a file"
@@ -81,22 +83,14 @@ class HubSet:
                     if not are_all_checked:
                         self._check_download(self.files[position:] if reads_all else [file])
                         are_all_checked = reads_all
-                    path = self._download(file)
+                    path = hf_hub_download(self.repository, file, repo_type="dataset", revision=self.revision)
             yield file, path
 
-    def _download(self, file: str, *, only_cached: bool = False) -> str:
-        from huggingface_hub import hf_hub_download
-
-        location = {"repo_type": "dataset", "revision": self.revision}
-        return str(hf_hub_download(self.repository, file, **location, local_files_only=only_cached))
-
     def _cached_path(self, file: str) -> str | None:
-        from huggingface_hub.errors import LocalEntryNotFoundError
+        from huggingface_hub import try_to_load_from_cache
 
-        try:
-            return self._download(file, only_cached=True)
-        except LocalEntryNotFoundError:
-            return None
+        path = try_to_load_from_cache(self.repository, file, repo_type="dataset", revision=self.revision)
+        return path if isinstance(path, str) else None  # the cache may also know that the file does not exist
 
     def _check_download(self, files: Sequence[str]) -> None:
         """Announce a large download, and refuse one that does not fit on the disk.
