@@ -36,14 +36,9 @@ _MAX_SETTING_CHARS = 500  # the result file has the full text
 def record_of(result: Result, run_id: str, path: Path) -> TrackerRecord:
     """The tracker record for the result at `path`."""
     file = path.resolve()
-    settings, metrics = settings_of(result), metrics_of(result)
-    return TrackerRecord(run_id, path.stem, settings, metrics, step=0, file=str(file), folder=str(file.parent))
-
-
-def settings_of(result: Result) -> dict[str, Setting]:
-    """The ``run`` section of the result as flat settings, without ``null`` values. Long texts are cut."""
     run = {key: value for key, value in result.run.items() if key != "k"}  # k only selects the metrics that are shown
-    return flat_settings({**run, "judged_by": result.judged_by})
+    settings, metrics = flat_settings({**run, "judged_by": result.judged_by}), metrics_of(result)
+    return TrackerRecord(run_id, path.stem, settings, metrics, step=0, file=str(file), folder=str(file.parent))
 
 
 def flat_settings(settings: Mapping[str, Any]) -> dict[str, Setting]:

@@ -14,7 +14,7 @@ from halo_forge.errors import UserError
 from halo_forge.report.tracking.base import TRACKERS, TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post
-from halo_forge.report.tracking.record import metrics_of, settings_of
+from halo_forge.report.tracking.record import metrics_of, record_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.fields import check_trackers
 
@@ -71,7 +71,7 @@ def test_hardware_where_it_was_measured() -> None:
 
 
 def test_settings_are_flat_and_short() -> None:
-    assert settings_of(result()) == {
+    assert record_of(result(), "id", Path("x.json")).settings == {
         "model/name": "m", "samples": 2, "tools/gpp": "12", "sampling/stop": "a, b",
         "sampling/system_prompt": "x" * 500 + "…", "sampling/greedy": True, "judged_by": "tests",
     }  # fmt: skip
