@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path
 
-from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.report.view.reader import files_of
 from halo_forge.results.result_file import looks_like_result
 from halo_forge.results.unfinished import files_of_run
-from halo_forge.store import RunFiles
 
 RAFT_SUMMARY = "summary.json"
 
@@ -85,8 +85,8 @@ class Catalogue:
 
     def _has_only_safe_files(self, result: Path) -> bool:
         try:
-            files = RunFiles.of(result.with_name(result.name.removesuffix(".samples.jsonl")))
-        except (StoreError, ValueError):
+            files = files_of(result)
+        except ResultFileError:
             return self._is_safe_file(result)
         paths = [result, *files.all(), *files.tries.glob("*.samples.jsonl")]
         return all(self._is_safe_file(path) for path in paths if os.path.lexists(path))

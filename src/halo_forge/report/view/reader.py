@@ -33,9 +33,6 @@ from halo_forge.store.lines import decode_judged, decode_line
 from halo_forge.types import Sample, SampleKey, Verdict
 from halo_forge.types.episode import EpisodeProgress
 
-Stamp = tuple[int, int, int] | None
-"""A file's inode, size and mtime, for detecting changes; ``None`` if the file is missing."""
-
 
 class _Try:
     """The judged samples of one try, without their texts."""
@@ -249,7 +246,8 @@ def files_of(path: Path) -> RunFiles:
         raise ResultFileError(f"{quote_path(str(path))} is no result; name the run's .json file") from None
 
 
-def _stamp_of(path: Path) -> Stamp:
+def _stamp_of(path: Path) -> tuple[int, int, int] | None:
+    """A file's inode, size and mtime, for detecting changes; ``None`` if the file is missing."""
     try:
         stat = os.stat(path)
     except FileNotFoundError:
