@@ -19,6 +19,7 @@ from halo_forge.errors import HaloForgeError, ResultFileError, quote_path
 from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_served_html
 from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
+from halo_forge.report.raft_text import summary_errors
 from halo_forge.report.resource_text import model_names
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.report.view.reader import RunReader, files_of
@@ -73,7 +74,8 @@ class Site:
         """The report of one run, or of several side by side."""
         first, *others = self._paths(names)
         if not others and (raft := _raft_run(first)) is not None:
-            return raft_to_html(raft)
+            with summary_errors(first):
+                return raft_to_html(raft)
         return self.selection(names).page()
 
     def check(self, name: str) -> None:

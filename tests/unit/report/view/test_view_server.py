@@ -198,6 +198,14 @@ def test_runs_of_earlier_releases_and_of_raft_are_shown_and_a_damaged_one_is_nam
         assert {name: get(server.url, "page", run=name)[0] for name in names} == dict.fromkeys(names, 200)
 
 
+def test_a_summary_of_raft_that_can_be_read_but_not_shown_is_named(tmp_path: Path) -> None:
+    (tmp_path / "summary.json").write_text(json.dumps(summary() | {"chosen_cycle": 9}))
+    with viewing(tmp_path) as server:
+        status, text = get(server.url, "page", run="summary.json")
+    assert status == 409
+    assert "a damaged summary of RAFT" in text
+
+
 def test_deeply_nested_files_break_only_their_own_run(folder: Path, tmp_path: Path) -> None:
     copy = Path(shutil.copytree(folder, tmp_path / "copy"))
     nested = "[" * 100_000 + "]" * 100_000
