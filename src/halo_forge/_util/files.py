@@ -19,7 +19,7 @@ import tomllib
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Protocol
+from typing import Any
 
 from pydantic_core import from_json
 
@@ -75,6 +75,8 @@ class _Utf16Reader:
     def read(self, size: int, /) -> bytes:
         return self._text.read(size).encode()
 
+
+ByteStream = io.BufferedIOBase | _Utf16Reader  # an open file, compressed or not
 
 _EXTENSION = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|xlsx|parquet|arrow))?(\.gz)?$", re.IGNORECASE)
 _CSV_EXTENSION = re.compile(r"\.(csv|tsv)(\.gz)?$", re.IGNORECASE)
@@ -133,16 +135,6 @@ _UNEXPECTED_LIST_MESSAGE = "a list, where a JSON object is needed; write one obj
 _BAD_NUMBER_MESSAGE = "a number that JSON does not have (NaN, Infinity) or that is far too long; correct it"
 
 
-class ByteStream(Protocol):
-    """The methods that this module needs of an open file, compressed or not."""
-
-    def readline(self, size: int, /) -> bytes:
-        """The next line with its line ending, cut after `size` bytes; empty at the end of the file."""
-
-    def read(self, size: int, /) -> bytes:
-        """The next `size` bytes, or fewer at the end of the file; all that are left if `size` is -1."""
-
-
 def read_records(stream: ByteStream, source: Source) -> Iterator[Record]:
     """Yield each JSON object of `stream`: one per line that is not blank, or the items of one list."""
     for item in read_items(stream, source):
@@ -181,9 +173,12 @@ def read_items(
         allows_multiline_object: whether the file may be a single pretty-printed JSON object.
     """
     lines = _numbered_lines(stream, source)
-    # The first non-blank line determines the format.
-    head = list(_through_first_nonblank(lines))
-    first_line_bytes = head[-1][1] if head else b""
+    head, first_line_bytes = [], b""
+    for number, first_line_bytes in lines:
+        head.append((number, first_line_bytes))
+        if first_line_bytes.strip():  # the first non-blank line determines the format
+            break
+
     if first_line_bytes.startswith(tables.MAGIC):  # Parquet or Arrow
         if isinstance(stream, io.BufferedReader) and stream.seekable():
             stream.seek(0)
@@ -221,13 +216,6 @@ def read_items(
 _IGNORED_LINE = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
 _OBJECT_START = re.compile(rb"\s*\{")
 _LIST_START = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # [{"id": …, but not a title such as [Draft]
-
-
-def _through_first_nonblank(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
-    for line in lines:
-        yield line
-        if line[1].strip():
-            return
 
 
 def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
