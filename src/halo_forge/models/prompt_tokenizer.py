@@ -122,42 +122,23 @@ class PromptTokenizer:
         return str(self._apply_to_prompt(prompt, tokenize=False))
 
     def _apply_to_prompt(self, prompt: Prompt, *, tokenize: bool) -> Any:
-        return self._apply_template(
-            prompt.message_dicts(encode_arguments=False),
-            f"problem '{prompt.id}'",
-            "see --system-prompt",
-            tokenize=tokenize,
-            is_prefilled=bool(prompt.answer_start),
-            variables=self.settings.template_arguments | prompt.tool_fields(),
-        )
+        options = self.settings.template_arguments | prompt.tool_fields()
+        if prompt.answer_start:
+            options |= {"add_generation_prompt": False, "continue_final_message": True}
+        messages, about = prompt.message_dicts(encode_arguments=False), f"problem '{prompt.id}'"
+        return self._apply_template(messages, about, "see --system-prompt", tokenize=tokenize, **options)
 
-    def _render_with(self, messages: list[dict[str, str]], variables: JSONObject, about: str) -> str:
-        return str(self._apply_template(messages, about, "see its model card", tokenize=False, variables=variables))
+    def _render_with(self, messages: list[JSONObject], variables: JSONObject, about: str) -> str:
+        return str(self._apply_template(messages, about, "see its model card", **variables))
 
-    def _apply_template(
-        self,
-        messages: list[dict[str, str]],
-        about: str,
-        advice: str,
-        *,
-        tokenize: bool,
-        is_prefilled: bool = False,
-        is_answered: bool = False,
-        variables: JSONObject | None = None,
-    ) -> Any:
-        """Apply the chat template, and return the text or the tokens up to where the model starts to write.
+    def _apply_template(self, messages: list[JSONObject], about: str, advice: str, **options: Any) -> Any:
+        """Apply the chat template. By default, this gives the text up to where the model starts to write.
 
-        Args:
-            is_prefilled: whether the last message is the beginning of the model's answer.
-            is_answered: whether the last message is the model's whole answer, so that no other follows.
-            variables: for the template, instead of those of the settings.
+        `options` are the keywords of transformers' ``apply_chat_template``, and the template's variables.
         """
-        end_options = {"continue_final_message": True} if is_prefilled else {"add_generation_prompt": not is_answered}
-        arguments = self.settings.template_arguments if variables is None else variables
+        defaults = {"tokenize": False, "return_dict": False, "add_generation_prompt": True}
         try:
-            return self._tokenizer.apply_chat_template(
-                messages, tokenize=tokenize, return_dict=False, **end_options, **arguments
-            )
+            return self._tokenizer.apply_chat_template(messages, **defaults | options)
         except Exception as error:  # a template is third-party code and may raise anything
             raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; {advice}") from error
 
@@ -170,18 +151,18 @@ class PromptTokenizer:
 
     def encode_messages(self, messages: list[dict[str, str]], about: str) -> list[int]:
         """The tokens of a conversation up to the beginning of the model's answer; for chat models."""
-        ids: list[int] = self._apply_template(messages, about, "fix its messages", tokenize=True)
+        variables = self.settings.template_arguments
+        ids: list[int] = self._apply_template(messages, about, "fix its messages", tokenize=True, **variables)
         return ids
 
     def render_messages(
         self, messages: list[JSONObject], tools: Sequence[JSONObject], about: str, *, is_answered: bool = False
     ) -> str:
         """The text of a conversation: up to the beginning of the model's answer, or with its last answer."""
-        variables = self.settings.template_arguments | ({"tools": list(tools)} if tools else {})
-        text = self._apply_template(
-            messages, about, "fix its messages", tokenize=False, is_answered=is_answered, variables=variables
-        )
-        return str(text)
+        options = self.settings.template_arguments | {"add_generation_prompt": not is_answered}
+        if tools:
+            options["tools"] = list(tools)
+        return str(self._apply_template(messages, about, "fix its messages", **options))
 
     def encode_text(self, text: str) -> list[int]:
         """The tokens of a text that a base model is to continue."""
