@@ -16,7 +16,7 @@ from halo_forge import _compat
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.answers.extract.function_end import FunctionEnd
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
-from halo_forge.types.usage import HasUsage
+from halo_forge.types.usage import NO_TOKENS, HasUsage
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
 Role = Literal["system", "user", "assistant", "tool"]
@@ -197,9 +197,8 @@ class Request:
 
     def refused(self, message: str) -> list[Reply]:
         """The replies to a request that a server or a chat template has refused with the error `message`."""
-        zero_counts: dict[str, Any] = {"n_tokens": 0, "prompt_tokens": 0, "think_tokens": 0}
         return [
-            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=message, **zero_counts)
+            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=message, **NO_TOKENS.fields())
             for index in self.indices
         ]
 

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.remote.failures import reports_broken_call, reports_server_fault
+from halo_forge.models.remote.token_counts import read_timings
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.models.wire.chat import REASONING_CONTENT, EchoReader
 from halo_forge.types import FinishReason, PromptStyle, thinking
+from halo_forge.types.usage import Usage
 
 _CONTEXT_OVERFLOW_ERROR = "exceed_context_size_error"
 
@@ -62,23 +64,22 @@ class Stream:
                 pieces.append(text if has_opening else self.opening_tag + text)
                 if (early_end := self._early_end(pieces)) is not None:
                     cut_text, cut_reason = early_end
-                    counts = chunk["timings"]
-                    prompt_tokens = counts["prompt_n"] + counts.get("cache_n", 0)
-                    self._finish(offset, cut_reason, counts["predicted_n"], prompt_tokens, cut_text)
+                    counts = read_timings(chunk["timings"])
+                    self._finish(offset, cut_reason, Usage(counts.prompt, counts.completion), cut_text)
                     return
             if reason := choice.get("finish_reason"):
                 self._last_end = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
             offset, finish = self._last_end
-            cached = self._timings.get("cache_n")
-            self._finish(offset, finish, usage["completion_tokens"], usage["prompt_tokens"], cached=cached)
+            cached = None if self.request.prompt.lane is None else self._timings.get("cache_n")
+            self._finish(offset, finish, Usage(usage["prompt_tokens"], usage["completion_tokens"], cached=cached))
 
     def _finish_failed(self, error: dict[str, Any]) -> None:
         """Turn an error that the model or the prompt caused into replies. Raises `EngineError` for any other error."""
         prompt, message = self.request.prompt, str(error.get("message", error))
         if error.get("type") == _CONTEXT_OVERFLOW_ERROR:
             for offset in range(self.request.count):
-                self._finish(offset, FinishReason.CONTEXT, n_tokens=0, prompt_tokens=error.get("n_prompt_tokens"))
+                self._finish(offset, FinishReason.CONTEXT, Usage(error.get("n_prompt_tokens"), completion=0))
         elif prompt.tools and reports_broken_call(message):
             self._finish_unparsed()
         elif self.request.count == 1 and self.missing == 1 and _is_caused_by_model_text(message, prompt):
@@ -110,36 +111,19 @@ class Stream:
 
     def _finish_unparsed(self) -> None:
         """Deliver a reply whose tool call llama.cpp could not parse. Only the latest timings have its token counts."""
-        prompt, counts = self.request.prompt, self._timings
-        cached = counts.get("cache_n")
+        request, counts = self.request, read_timings(self._timings)
+        reply = Reply(request.prompt.id, request.first_index, "".join(self._pieces[0]), **counts.fields())
         self.missing = 0
-        self.deliver(
-            Reply(
-                prompt.id,
-                self.request.first_index,
-                "".join(self._pieces[0]),
-                n_tokens=counts.get("predicted_n"),
-                prompt_tokens=counts["prompt_n"] + (cached or 0) if counts else None,
-                cached_tokens=cached,
-                broken_call=UNPARSED_CALL,
-                broken_call_text=self._calls.as_text(),
-            )
-        )
+        self.deliver(replace(reply, broken_call=UNPARSED_CALL, broken_call_text=self._calls.as_text()))
 
-    def _finish(
-        self,
-        offset: int,
-        reason: FinishReason,
-        n_tokens: int,
-        prompt_tokens: int | None,
-        cut: str | None = None,
-        cached: int | None = None,
-    ) -> None:
+    def _finish(self, offset: int, reason: FinishReason, usage: Usage, cut: str | None = None) -> None:
         prompt, index = self.request.prompt, self.request.first_index + offset
         pieces = self._pieces[offset]
         calls, broken_call = self._calls.finish()
         echo = self._echo.finish(text="", thinking="")
         reasoning = echo.get(REASONING_CONTENT) or None  # with tools, llama.cpp takes it out of the text
+        if reasoning is None:
+            usage = replace(usage, thinking=prompting.think_tokens(pieces, usage.completion or 0))
         self.missing -= 1
         self.deliver(
             Reply(
@@ -148,16 +132,13 @@ class Stream:
                 "".join(pieces) if cut is None else cut,
                 self.style,
                 reason,
-                n_tokens,
-                prompt_tokens,
                 seed=prompt.seed_of(index),
-                think_tokens=None if reasoning else prompting.think_tokens(pieces, n_tokens),
                 reasoning=reasoning,
                 tool_calls=calls,
                 broken_call=broken_call,
                 broken_call_text=broken_call and self._calls.as_text(),
                 echo=echo or None,
-                cached_tokens=None if prompt.lane is None else cached,
+                **usage.fields(),
             )
         )
 
