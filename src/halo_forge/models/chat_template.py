@@ -9,6 +9,7 @@ Limits: conversations with tools are not rendered here.
 from __future__ import annotations
 
 import json
+import logging
 import re
 from collections.abc import Callable
 from dataclasses import replace
@@ -19,8 +20,9 @@ from typing import Any, NoReturn
 from halo_forge.models.base import SamplingSettings, common_prefix_len
 from halo_forge.types import JSONObject
 
+_log = logging.getLogger(__name__)
+
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
-RENDERING_WARNING = "%s renders the chat template differently from transformers, which may change the score: %s"
 _ANSWER = "an answer"
 _HARD_CODED_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
 _EXCERPT_CHARS = 40  # how much of each rendering a warning quotes
@@ -51,18 +53,20 @@ class ChatTemplate:
         text = self._render([*QUESTION, {"role": "assistant", "content": _ANSWER}], {"add_generation_prompt": False})
         return text.rpartition(_ANSWER)[2].strip() if text is not None and _ANSWER in text else ""
 
-    def difference(self, variables: JSONObject, rendered: str) -> str | None:
-        """How another program's prompt for `QUESTION` differs from the reference; ``None`` if it does not."""
+    def warn_of_difference(self, program: str, variables: JSONObject, rendered: str) -> None:
+        """Warn if another program's prompt for `QUESTION` differs from the reference."""
         reference = self.question(variables)
         if reference is None:
-            return None
+            return
         # llama.cpp removes the BOS token from the text if its tokenizer adds it.
         expected, actual = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
         if expected == actual:
-            return None
+            return
         start = common_prefix_len(expected, actual)
         end = start + _EXCERPT_CHARS
-        return f"after {start} equal characters, it has {actual[start:end]!r} for {expected[start:end]!r}"
+        difference = f"after {start} equal characters, it has {actual[start:end]!r} for {expected[start:end]!r}"
+        message = "%s renders the chat template differently from transformers, which may change the score: %s"
+        _log.warning(message, program, difference)
 
     def _render(self, messages: list[JSONObject], variables: JSONObject) -> str | None:
         try:

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import logging
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from halo_forge.errors import TemplateRefused
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION, RENDERING_WARNING, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, thinking_in_effect
 from halo_forge.models.gguf import GGUFHeader
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, choose, gguf_evidence, gguf_template
 from halo_forge.types import PromptStyle
-
-_log = logging.getLogger(__name__)
 
 
 class GgufPrompts:
@@ -57,5 +54,4 @@ class GgufPrompts:
             rendered = model.render(QUESTION, self.variables, "a question")
         except TemplateRefused:  # the first prompt will say why
             return
-        if (difference := self._template.difference(self._settings.template_arguments, rendered)) is not None:
-            _log.warning(RENDERING_WARNING, "llama.cpp", difference)
+        self._template.warn_of_difference("llama.cpp", self._settings.template_arguments, rendered)

@@ -7,7 +7,6 @@ as a chat model until its server says that it has no chat template.
 
 from __future__ import annotations
 
-import logging
 import re
 from collections.abc import Sequence
 from dataclasses import replace
@@ -16,7 +15,7 @@ from functools import partial
 from halo_forge.errors import ModelError
 from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION, RENDERING_WARNING, ChatTemplate, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, ChatTemplate, thinking_in_effect
 from halo_forge.models.gguf import read_header
 from halo_forge.models.messages import as_object
 from halo_forge.models.prompt_style import (
@@ -32,8 +31,6 @@ from halo_forge.models.remote.failures import RequestRejected
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, VLLM, ServedModel
 from halo_forge.types import PromptStyle
-
-_log = logging.getLogger(__name__)
 
 # The parts of an Ollama template that base models have too: actions without a string such as {{ .Prompt }}, tokens such
 # as <|fim_prefix|>, and white space. If anything remains without them, it is a chat template.
@@ -84,8 +81,8 @@ async def _llama_server_prompts(
         # The template has a switch that nobody set. It is on if switching it on leaves the server's prompt unchanged.
         thinking = prompt == await render_on_server(thinking=True)
     reference = replace(settings, thinking=thinking).template_arguments
-    if prompt is not None and (difference := template.difference(reference, prompt)) is not None:
-        _log.warning(RENDERING_WARNING, f"the server at {client.base}", difference)
+    if prompt is not None:
+        template.warn_of_difference(f"the server at {client.base}", reference, prompt)
     return replace(model, template_defaults=defaults), replace(choice, thinking=thinking)
 
 
