@@ -133,12 +133,14 @@ class TorchSlots:
             for layer in self._layers:
                 layer.grow(self._rows, self._columns)
         for layer, parts in zip(self._layers, prompt.layers, strict=True):
-            layer.place(row, parts)
+            for stored, part in zip(layer.parts, parts, strict=True):
+                stored[row, :, : part.shape[2]] = part[0]
 
     @torch.inference_mode()
     def move(self, source: int, target: int) -> None:
         for layer in self._layers:
-            layer.move(source, target)
+            for stored in layer.parts:
+                stored[target] = stored[source]
 
     @torch.inference_mode()
     def step(self, tokens: list[int], positions: list[int]) -> Any:
@@ -209,15 +211,11 @@ class _AttentionCache:
         view.dtype = self.keys.dtype
 
     def grow(self, rows: int, columns: int) -> None:
-        self.keys, self.values = (_enlarge(part, rows, columns) for part in (self.keys, self.values))
+        self.keys, self.values = (_enlarge(part, rows, columns) for part in self.parts)
 
-    def place(self, row: int, parts: tuple[Any, Any]) -> None:
-        for cache, prompt_part in zip((self.keys, self.values), parts, strict=True):
-            cache[row, :, : prompt_part.shape[2]] = prompt_part[0]
-
-    def move(self, source: int, target: int) -> None:
-        for part in (self.keys, self.values):
-            part[target] = part[source]
+    @property
+    def parts(self) -> tuple[Any, Any]:
+        return self.keys, self.values
 
     def cache(self) -> _AttentionCache:
         return self
@@ -242,25 +240,17 @@ class _LinearAttentionCache:
     """The convolution state and the recurrent state of one linear-attention layer, with one row per slot."""
 
     def __init__(self, parts: tuple[Any, Any], view: _StepView) -> None:
-        self._states = tuple(part.new_zeros((0, *part.shape[1:])) for part in parts)
+        self.parts = tuple(part.new_zeros((0, *part.shape[1:])) for part in parts)
         self._view = view
 
     def grow(self, rows: int, columns: int) -> None:
         """Add rows. The size of a state does not depend on the length of the sequence."""
-        self._states = tuple(_enlarge(state, rows, state.shape[2]) for state in self._states)
-
-    def place(self, row: int, parts: tuple[Any, Any]) -> None:
-        for state, prompt_state in zip(self._states, parts, strict=True):
-            state[row] = prompt_state[0]
-
-    def move(self, source: int, target: int) -> None:
-        for state in self._states:
-            state[target] = state[source]
+        self.parts = tuple(_enlarge(state, rows, state.shape[2]) for state in self.parts)
 
     def cache(self) -> Any:
         """A cache layer of transformers that writes directly to the states of this step's rows."""
         layer = transformers.cache_utils.LinearAttentionLayer()
-        conv, recurrent = (state[: len(self._view.rows)] for state in self._states)
+        conv, recurrent = (state[: len(self._view.rows)] for state in self.parts)
         layer.lazy_initialization(conv_states=conv[:1])  # allocates a tensor of this size, so pass one row
         layer.lazy_initialization(recurrent_states=recurrent[:1])
         layer.conv_states[0], layer.recurrent_states[0], layer.has_previous_state[0] = conv, recurrent, True
