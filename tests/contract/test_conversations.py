@@ -264,3 +264,18 @@ def test_a_single_answer_gets_what_the_template_adds(
     student: Student, words: Any, tmp_path: Path, template: str, text: str
 ) -> None:
     assert learned(read([{"prompt": "q", "completion": "  a"}], student(template), tmp_path), words) == [text]
+
+
+@pytest.mark.parametrize(
+    ("template", "answer", "blocks"),
+    [("qwen3_instruct_2507_v2", "TEXT", 0), ("qwen3_8", "<think>\nHm.\n</think>\n\nTEXT", 2)],
+)
+def test_no_empty_thinking_is_added_to_an_answer_that_has_its_own_or_needs_none(
+    student: Student, words: Any, tmp_path: Path, template: str, answer: str, blocks: int
+) -> None:
+    row = row_with_other_tools()
+    for position in (3, 6):
+        row["messages"][position]["content"] = answer
+    encoded = read([row], student(template), tmp_path)
+    text = "".join(learned(encoded, words))
+    assert (text.count("TEXT"), text.count("</think>"), encoded.remarks[Remark.TEXT]) == (2, blocks, 0)

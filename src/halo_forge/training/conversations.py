@@ -144,8 +144,6 @@ class _Encoder:
         """Whether the template adds nothing to an answer, such as gpt-oss's channel. It may still strip indentation."""
         prompt = self._render(self._messages[:position])
         answer, _ = self._answer_text(position, prompt)
-        if self._tokenizer.thinking_marks is None:  # some of these models have inherited a thinking model's template
-            answer = _without_empty_thinking(answer)
         return answer in self._without_template(prompt, self._messages[position])
 
     def _plain_example(self, position: int) -> Example:
@@ -192,18 +190,24 @@ class _Encoder:
             what = f"the model's chat template writes 'messages[{position}]' so that it cannot follow its prompt"
             raise Unlearnable(f"{what}; record episodes with --agent-format text")
         answer, end = self._split_end(answer, message)
-        self.remarks[Remark.TEXT] += text not in answer
+        after_thinking = text[thinking.answer_start(text) or 0 :].lstrip()  # a template may reformat the thinking
+        self.remarks[Remark.TEXT] += after_thinking not in answer
         self.remarks[Remark.THINKING] += thought not in answer
         return answer, end
 
     def _as_rendered(self, before: list[JSONObject], prompt: str, message: JSONObject) -> str | None:
         """What the template adds to `prompt` for `message`; ``None`` if it also changes the prompt."""
         rendered = self._render([*before, message], is_answered=True)
-        if rendered.startswith(prompt):
-            return rendered.removeprefix(prompt)
         tag = thinking.trailing_start_mark(prompt)  # the prompt may end in a <think> that the finished turn lacks
         head = prompt.removesuffix(tag)
-        return _continue_thinking(tag, rendered.removeprefix(head)) if rendered.startswith(head) else None
+        if not rendered.startswith(head):
+            return None
+
+        answer, text = rendered.removeprefix(head), message["content"].strip()
+        # A template may add an empty thinking block although the text has its own, or the model does not think.
+        if self._tokenizer.thinking_marks is None or thinking.thinks(text):
+            answer = _without_empty_thinking(answer)
+        return _continue_thinking(tag, answer)
 
     def _without_template(self, prompt: str, message: JSONObject) -> str:
         """Format a message without tool calls by hand, for a template that would drop a part of it."""
