@@ -83,7 +83,7 @@ def _size(results: Sequence[Result]) -> float | None:
 
 def _memory(results: Sequence[Result]) -> float | None:
     """The peak memory of the runs. It is unknown for a model behind a server, whose process is not measured."""
-    if any(_server_host(result) is not None for result in results):
+    if any(map(_server_hosts, results)):
         return None
     return _largest(r.hardware.peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
 
@@ -125,15 +125,15 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
 def _ran_locally(result: Result) -> bool:
     """Whether the measured machine ran the model. Otherwise the measurements cover only the judging."""
     is_from_sample_file = "halo_forge" in result.run and "sampling" not in result.run
-    return not is_from_sample_file and _server_host(result) in (None, *_LOCAL_HOSTS)
+    return not is_from_sample_file and all(host in _LOCAL_HOSTS for host in _server_hosts(result))
 
 
-def _server_host(result: Result) -> str | None:
-    source = str(result.setting("model", "source"))
+def _server_hosts(result: Result) -> Sequence[str | None]:
+    sources = str(result.setting("model", "source")).split(", ")  # several servers may have shared the samples
     try:
-        return urlsplit(source).hostname if source.startswith(("http://", "https://")) else None
+        return [urlsplit(source).hostname for source in sources if source.startswith(("http://", "https://"))]
     except ValueError:
-        return source
+        return sources
 
 
 def _largest(values: Iterable[float | None]) -> float | None:
