@@ -13,6 +13,7 @@ from typing import Any
 
 from halo_forge._util.truncate import excerpt
 from halo_forge.errors import quote_path
+from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
@@ -163,7 +164,7 @@ def _without_hash(value: Any) -> Any:
 
 def _package_differences(results: Sequence[Result]) -> Iterator[str]:
     """Yield an obstacle if the programs could import different Python packages, because a run used ``--python``."""
-    installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in _written_by_us(results)}
+    installed = {r.path: frozenset(as_object(r.run.get("packages"))) for r in _written_by_us(results)}
     if len(set(installed.values())) > 1:
         common = frozenset.intersection(*installed.values())
         own_packages = {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()}
@@ -258,7 +259,7 @@ def _same_judge(results: Sequence[Result]) -> bool:
     """Whether the results differ only in ``--verifier auto`` against one named verifier, with the same tools."""
     values = [_setting(result, ("verifier",)) for result in results]
     named = {_comparison_key(value) for value in values if value is not _UNKNOWN and value != "auto"}
-    tools = {frozenset(_as_dict(result.run.get("tools"))) for result in results if "tools" in result.run}
+    tools = {frozenset(as_object(result.run.get("tools"))) for result in results if "tools" in result.run}
     return len(named) == 1 and len(tools) == 1 and all(tools)  # all have the same set of tools, and it is not empty
 
 
@@ -276,7 +277,7 @@ def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) 
 
 def _must_match(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
     """The settings that have to match and that any result states, including all `limits`."""
-    named = dict.fromkeys(name for result in results for name in _as_dict(result.run.get("limits")))
+    named = dict.fromkeys(name for result in results for name in as_object(result.run.get("limits")))
     limits: dict[tuple[str, ...], str] = {("limits", name): _LIMIT_NAMES.get(name, f"limit {name}") for name in named}
     recorded_paths = (path for path in _MUST_MATCH if any(_setting(result, path) is not _UNKNOWN for result in results))
     return {path: _MUST_MATCH[path] for path in recorded_paths} | limits
@@ -288,7 +289,7 @@ def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
         (*group, name): ("the agent's " if group == _AGENT else "") + name.replace("_", " ")
         for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
-        for name in _as_dict(result.setting(*group))
+        for name in as_object(result.setting(*group))
         if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in ("seed", "prompt_revision")
     }
 
@@ -315,10 +316,6 @@ def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
         case ("sampling", "agent", "program") if result.setting(*_AGENT):
             return "halo-forge's own"
     return _UNKNOWN
-
-
-def _as_dict(value: Any) -> Mapping[str, Any]:
-    return value if isinstance(value, dict) else {}
 
 
 def _comparison_key(value: Any) -> str:
