@@ -88,6 +88,11 @@ def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: Comman
     assert repair["completion"] == [{"role": "assistant", "content": NEGATED}]
 
 
+def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
+    (ran.directory / "ids.txt").write_text("ADD \nof another result\n")
+    assert exported(ran, "only.jsonl", "run.json", "--only", "ids.txt")["kept"] == {"accepted": 2}
+
+
 def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:
     summary = exported(played, "episodes.jsonl", "agent.json")
     assert (summary["kept"], summary["dropped"]) == ({"accepted episodes": 1}, {"did not end by itself": 1})

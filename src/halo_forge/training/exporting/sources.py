@@ -21,6 +21,7 @@ from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_probl
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import reject_infilling_problems
+from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
@@ -61,11 +62,15 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     loaded = load_results([str(source) for source in spec.sources])
     for note in loaded.notes:
         listener(Note(f"note: {note}"))
-    only = None if spec.only is None else set(read_ids(spec.only) or ())
+    chosen = {name for result in loaded.results for name in result.problems or ()}
+    if (only := read_ids(spec.only)) is not None:
+        index = IdIndex(chosen, earlier={})
+        chosen = {match for name in only for match in index.matches(name)}
+
     sources = []
     for result in loaded.results:
         _check_exportable(result)
-        ids = [name for name in result.problems or () if only is None or name in only]
+        ids = [name for name in result.problems or () if name in chosen]
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
