@@ -93,6 +93,13 @@ def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
     assert exported(ran, "only.jsonl", "run.json", "--only", "ids.txt")["kept"] == {"accepted": 2}
 
 
+def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:
+    for samples in ("2", "1"):
+        assert ran(*RUN[:-1], samples, "-o", "fewer.json").status == 0
+    summary = exported(ran, "fewer.jsonl", "fewer.json")
+    assert summary["dropped"] == {"failed": 1, "stored, but not counted in its result": 2}
+
+
 def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:
     summary = exported(played, "episodes.jsonl", "agent.json")
     assert (summary["kept"], summary["dropped"]) == ({"accepted episodes": 1}, {"did not end by itself": 1})

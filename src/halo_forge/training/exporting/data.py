@@ -24,8 +24,6 @@ from halo_forge.training.forgeable import warn_of_passes_in_process, without_for
 from halo_forge.types import Problem, TestStyle
 from halo_forge.types.events import Listener, Note
 
-_FORGEABLE_REASON = "of a problem whose pass can be forged"
-
 
 def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -> DataExport:
     """Write the file of `spec` atomically. Raises `UserError` for bad input, and `Cancelled` if `cancel` is set."""
@@ -65,9 +63,9 @@ def _rows_of_results(
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         what = f"{untested} of {len(problems)} problems have no tests"
         listener(Note(f"warning: {what}, so any answer that compiles passes"))
-    with SampleIndex(folder / "samples.sqlite", spec.seed) as index:
+    with SampleIndex(folder / "samples.sqlite", spec.seed, dropped) as index:
         for source in sources:
-            index.add(source, cancel)
+            index.add(source, allowed_hashes, cancel)
         if index.without_finish_reason:
             what = "the results do not say whether the answer was cut off; they count as complete"
             listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
@@ -78,10 +76,7 @@ def _rows_of_results(
         has_passed_later = any(later.passed for source in sources for later in source.result.later_tries.values())
         has_context = index.has_context or has_passed_later  # whether any row has replies that must not be learned
         for problem in problems:
-            if problem.hash not in allowed_hashes:
-                dropped[_FORGEABLE_REASON] += index.count(problem)
-                continue
-            answers = index.select(problem, spec.format, spec.per_problem, dropped)
+            answers = index.select(problem, spec.format, spec.per_problem)
             if spec.format == "sft":
                 yield from rows.sft(answers, has_context=has_context, has_tools=index.has_tools)
             elif spec.format == "pairs":

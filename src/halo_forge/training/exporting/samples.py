@@ -11,7 +11,7 @@ import pickle
 import sqlite3
 import threading
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self
@@ -38,7 +38,6 @@ CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, ra
 CREATE INDEX in_order ON samples (problem, try, rank);
 CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
-_COUNT_SQL = "SELECT count(*) FROM samples WHERE problem = ?"
 _SAMPLES_SQL = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
 _TRIES_SQL = "SELECT try, data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try <= ? ORDER BY try"
 
@@ -59,7 +58,7 @@ class SelectedSample:
 
 
 class SampleIndex:
-    """The samples of some results, on disk and sorted by problem.
+    """The samples of some results, on disk and sorted by problem. Those that it leaves out are counted in `dropped`.
 
     Attributes:
         without_finish_reason: the number of samples with an unknown finish reason, such as imported ones.
@@ -68,13 +67,14 @@ class SampleIndex:
         without_requests: the number of accepted episodes of agent programs that an earlier version stored.
     """
 
-    def __init__(self, path: Path, seed: int) -> None:
+    def __init__(self, path: Path, seed: int, dropped: Counter[str]) -> None:
         self.without_finish_reason = 0
         self.has_tools = False
         self.has_context = False
         self.without_requests = 0
         self._path = path
         self._seed = seed
+        self._dropped = dropped
         self._prompting: list[SamplingSettings] = []  # by result
         self._database = sqlite3.connect(path)
 
@@ -87,30 +87,39 @@ class SampleIndex:
         if isinstance(error, sqlite3.OperationalError):
             raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
 
-    def add(self, source: ResultSource, cancel: threading.Event) -> None:
+    def add(self, source: ResultSource, allowed_hashes: Container[str], cancel: threading.Event) -> None:
         """Add all tries of the samples that a result counts. Raises `ResultFileError` if its files hold others."""
         system_prompt = source.result.setting("sampling", "system_prompt")
         revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
         style = PromptStyle(source.result.setting("model", "prompt_style") or PromptStyle.AUTO)
         prompting = SamplingSettings(system_prompt=system_prompt, prompt_revision=revision, prompt_style=style)
         self._prompting.append(prompting)
-        rows = self._rows(source, len(self._prompting) - 1, cancel)
+        rows = self._rows(source, len(self._prompting) - 1, allowed_hashes, cancel)
         self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
 
-    def _rows(self, source: ResultSource, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
+    def _rows(
+        self, source: ResultSource, number: int, allowed_hashes: Container[str], cancel: threading.Event
+    ) -> Iterator[tuple[object, ...]]:
         """A row of the table for each try in `source`, which is the result with this `number`."""
         result = source.result
-        files = RunFiles.of(source.path)
+        files = RunFiles.of(Path(result.path))
         hashes = {problem.id: problem.hash for problem in source.problem_set.problems}
         scope = Scope(hashes, result.setting("samples"))
-        first_tries = (judged for judged in read_samples_file(files.samples) if scope.has(judged.sample.key))
+        first_tries = (judged for judged in read_samples_file(files.samples) if judged.sample.problem_id in hashes)
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
             if cancel.is_set():
                 raise Cancelled("stopped")
             sample = replace(judged.sample, token_ids=None)
+            if not scope.has(sample.key):
+                self._dropped["stored, but not counted in its result"] += 1  # such as the later rounds of a RAFT cycle
+                continue
             if attempt == 1:
                 scores[sample.problem_id, judged.verdict.score] += 1
+            if hashes[sample.problem_id] not in allowed_hashes:
+                self._dropped["of a problem whose pass can be forged"] += 1
+                continue
+
             if sample.finish_reason is FinishReason.UNKNOWN:
                 self.without_finish_reason += 1
             if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
@@ -132,15 +141,10 @@ class SampleIndex:
             if scores[name, 1] != passed or scores[name, 0] != failed:
                 raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
 
-    def count(self, problem: Problem) -> int:
-        """The number of a problem's samples, later tries included."""
-        (count,) = self._database.execute(_COUNT_SQL, [problem.hash]).fetchone()
-        return int(count)
-
-    def select(self, problem: Problem, export_format: str, cap: int, dropped: Counter[str]) -> list[SelectedSample]:
+    def select(self, problem: Problem, export_format: str, cap: int) -> list[SelectedSample]:
         """At most `cap` accepted answers to a problem, and as many failed ones if `export_format` uses them.
 
-        First tries have priority. Every sample that is not selected is counted in `dropped`.
+        First tries have priority.
         """
         duplicates = DuplicateFilter(cap)
         kept = []
@@ -154,7 +158,7 @@ class SampleIndex:
             if reason is None:
                 kept.append(SelectedSample(prompted_problem, sample, passed, self._prompting[result]))
             else:
-                dropped[str(reason)] += 1
+                self._dropped[str(reason)] += 1
         return kept
 
     def _history(self, problem: Problem, result: int, index: str, attempt: int) -> tuple[Turn, ...]:

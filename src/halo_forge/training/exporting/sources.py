@@ -49,10 +49,6 @@ class ResultSource:
     result: Result
     problem_set: ProblemSet
 
-    @property
-    def path(self) -> Path:
-        return Path(self.result.path)
-
 
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
