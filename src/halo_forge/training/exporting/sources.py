@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
@@ -126,19 +126,17 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     yield from (prompts for prompts in known if _name_of_known_set(prompts) == name)
     folder = Path(result.path).absolute().parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
-        for path in _entries_below(top):
+        for path in islice(_entries_below(top), _MAX_SEARCHED_ENTRIES):
             if name in (set_name(path.name), set_name(stem(path.name))) and path != Path(result.path).absolute():
                 yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
-    """The files and folders below `top`, nearest first, without hidden ones. Stops early in a large tree."""
-    folders = deque([top])
-    remaining = _MAX_SEARCHED_ENTRIES
-    while folders and remaining > 0:
+    """The files and folders below `top`, nearest first, without hidden ones."""
+    folders = [top]
+    for folder in folders:  # the list grows meanwhile
         with suppress(OSError):
-            entries = sorted(path for path in folders.popleft().iterdir() if not path.name.startswith("."))
-            remaining -= len(entries)
+            entries = sorted(path for path in folder.iterdir() if not path.name.startswith("."))
             yield from entries
             folders.extend(path for path in entries if os.path.isdir(path))
 
