@@ -129,8 +129,7 @@ class _Encoder:
             return []
         if self._conversation.tools:
             self._check_tools()
-        has_thoughts = any(THOUGHT in message for message in self._messages)
-        if has_thoughts and not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
+        if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
         is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not self._conversation.tools

@@ -53,8 +53,7 @@ def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
 def _is_learned(step: Step, sent: SentRequest) -> bool:
     """Whether a step is a complete reply of the main conversation, and the program did not prefill its start."""
     is_whole = step.format_error is None and not step.is_cut and bool(step.calls or step.text.strip())
-    is_of_main_conversation = step.aside is None
-    return is_of_main_conversation and is_whole and sent.messages[-1].role != "assistant"
+    return step.aside is None and is_whole and sent.messages[-1].role != "assistant"
 
 
 def _continues(sent: SentRequest, step: Step, prior: SentRequest) -> bool:

@@ -120,8 +120,7 @@ class SampleIndex:
                 self._dropped["of a problem whose pass can be forged"] += 1
                 continue
 
-            if sample.finish_reason is FinishReason.UNKNOWN:
-                self.without_finish_reason += 1
+            self.without_finish_reason += sample.finish_reason is FinishReason.UNKNOWN
             if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
                 self.has_tools = True
             if sample.episode is not None and judged.verdict.passed:
