@@ -15,13 +15,13 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from statistics import NormalDist
+from statistics import NormalDist, fmean
 
 import numpy as np
 
 from halo_forge.comparison import margin, statistics
 from halo_forge.comparison.gate import Requirement, Rule
-from halo_forge.comparison.statistics import Counts
+from halo_forge.comparison.statistics import Counts, by_group
 from halo_forge.comparison.types import ALPHA
 
 _INITIAL_PROBLEM_COUNT = 32
@@ -138,9 +138,11 @@ def examine(
     is_hopeless = False
     only_samples_remain = look.problems == last.problems and look.samples < last.samples
     if only_samples_remain and look.samples > 1 and not question.is_settled(low, high):  # one sample shows no noise
-        noise = float((rates * (1 - rates)).sum(0).mean()) / (look.samples - 1)  # the part of Var(gap) from sampling
+        noises = (rates * (1 - rates)).sum(0) / (look.samples - 1)  # the part of each gap's variance from sampling
+        noise = fmean(fmean(members) / len(members) for members in by_group(noises.tolist(), groups))
         removed_variance = noise * (1 - look.samples / last.samples)
-        is_hopeless = _final_settle_chance(gaps.tolist(), removed_variance, last, question) < _FUTILITY_CHANCE
+        group_gaps = [fmean(members) for members in by_group(gaps.tolist(), groups)]
+        is_hopeless = _final_settle_chance(group_gaps, removed_variance, last, question) < _FUTILITY_CHANCE
     return Evidence(look, test.value, low, high, is_hopeless)
 
 

@@ -104,3 +104,10 @@ def test_a_win_in_one_group_of_four_decides_nothing(margin_points: float) -> Non
     look, question = Look(32, 1, 0.05), Question(margin_points=margin_points)
     assert examine(baseline, candidate, look, look, question).low > 0
     assert examine(baseline, candidate, look, look, question, [str(n // 8) for n in range(32)]).low <= 0
+
+
+def test_more_samples_are_hopeless_if_the_groups_are_too_few_for_the_margin() -> None:
+    baseline, candidate = [(2, 1), (2, 2), (2, 1), (2, 0)] * 50, [(2, 2), (2, 1), (2, 0), (2, 1)] * 50
+    looks, question = (Look(200, 2, 0.005), Look(200, 20, 0.025)), Question.of("equivalent", 8)
+    assert not question.is_over(examine(baseline, candidate, *looks, question))
+    assert examine(baseline, candidate, *looks, question, [str(n // 10) for n in range(200)]).is_hopeless
