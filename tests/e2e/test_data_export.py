@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import threading
 import tracemalloc
+from collections import Counter
 from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
@@ -19,6 +20,8 @@ from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
 from halo_forge.rewards import code_reward, compute_score
 from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.samples import SampleIndex
+from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import write_rows
 from halo_forge.types import Case, Limits
@@ -98,6 +101,14 @@ def test_stored_samples_that_the_result_does_not_count_are_reported(ran: Command
         assert ran(*RUN[:-1], samples, "-o", "fewer.json").status == 0
     summary = exported(ran, "fewer.jsonl", "fewer.json")
     assert summary["dropped"] == {"failed": 1, "stored, but not counted in its result": 2}
+
+
+def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:
+    (source,) = load_sources(ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl"), print)
+    (add, neg), dropped = source.problem_set.problems, Counter[str]()
+    with SampleIndex(tmp_path / "samples.sqlite", 0, dropped) as index:
+        index.add(source, {add.hash}, threading.Event())
+        assert (index.select(neg, "kto", 4), dropped) == ([], {"of a problem whose pass can be forged": 10})
 
 
 def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:
