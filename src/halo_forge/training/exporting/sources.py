@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
@@ -21,6 +21,7 @@ from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_probl
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import reject_infilling_problems
+from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
@@ -48,10 +49,6 @@ class ResultSource:
     result: Result
     problem_set: ProblemSet
 
-    @property
-    def path(self) -> Path:
-        return Path(self.result.path)
-
 
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
@@ -61,11 +58,15 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     loaded = load_results([str(source) for source in spec.sources])
     for note in loaded.notes:
         listener(Note(f"note: {note}"))
-    only = None if spec.only is None else set(read_ids(spec.only) or ())
+    chosen = {name for result in loaded.results for name in result.problems or ()}
+    if (only := read_ids(spec.only)) is not None:
+        index = IdIndex(chosen, earlier={})
+        chosen = {match for name in only for match in index.matches(name)}
+
     sources = []
     for result in loaded.results:
         _check_exportable(result)
-        ids = [name for name in result.problems or () if only is None or name in only]
+        ids = [name for name in result.problems or () if name in chosen]
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
@@ -125,19 +126,17 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     yield from (prompts for prompts in known if _name_of_known_set(prompts) == name)
     folder = Path(result.path).absolute().parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
-        for path in _entries_below(top):
+        for path in islice(_entries_below(top), _MAX_SEARCHED_ENTRIES):
             if name in (set_name(path.name), set_name(stem(path.name))) and path != Path(result.path).absolute():
                 yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
-    """The files and folders below `top`, nearest first, without hidden ones. Stops early in a large tree."""
-    folders = deque([top])
-    remaining = _MAX_SEARCHED_ENTRIES
-    while folders and remaining > 0:
+    """The files and folders below `top`, nearest first, without hidden ones."""
+    folders = [top]
+    for folder in folders:  # the list grows meanwhile
         with suppress(OSError):
-            entries = sorted(path for path in folders.popleft().iterdir() if not path.name.startswith("."))
-            remaining -= len(entries)
+            entries = sorted(path for path in folder.iterdir() if not path.name.startswith("."))
             yield from entries
             folders.extend(path for path in entries if os.path.isdir(path))
 
