@@ -57,11 +57,9 @@ _NOT_PASSED_TO_PHASES = (
     "html",
     "track",
     "fresh",
-    "feedback",
     "stop_after_code",
 )
 WEIGHT_TYPES = ("f32", "f16", "bf16", "q8_0")
-_ONLY_ERRORS = "training takes only errors, because a model learns to copy the hidden tests that it sees; leave it out"
 
 
 def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
@@ -96,6 +94,9 @@ _Temperature = Annotated[float, _must(lambda value: 0 <= value <= 10, "give 0 to
 _LearningRate = Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, up to 1")]
 _References = Annotated[References | Literal["none", "unsolved", "all"], _one_of(References, "references")]
 _Epochs = Annotated[float, _must(lambda epochs: 0 < epochs <= 100, "give a number above 0, up to 100")]
+_WHY_ERRORS = "training takes only errors, because a model learns to copy the hidden tests that it sees; leave it out"
+_ONLY_ERRORS = _must(lambda kind: kind == "errors", _WHY_ERRORS)
+_AS_DEFAULT = AfterValidator(lambda _: None)  # errors is the default, so it is accepted without --tries too
 
 
 def weight_type(export: str | None) -> str | None:
@@ -187,7 +188,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     top_p: float = 0.95  # stored plans include top_p and max_tokens even if the user did not set them
     max_tokens: int = 512
     seed: int = 0
-    feedback: Annotated[Literal["errors", "full"] | None, _must(lambda kind: kind == "errors", _ONLY_ERRORS)] = None
+    feedback: Annotated[Literal["errors", "full"] | None, _ONLY_ERRORS, _AS_DEFAULT] = None
     dev_share: _Share = 0.1
     keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep, "keep")] = Keep.ACCEPTED
     references: _References = References.NONE
@@ -209,11 +210,6 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         if self.teacher is None and self.teacher_option:
             raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
         self.chosen_teacher()  # only to validate its options
-        return self
-
-    @model_validator(mode="after")
-    def _feedback_needs_tries(self) -> Self:
-        """Disable the inherited check that ``--feedback`` needs ``--tries``; ``errors`` is the only feedback here."""
         return self
 
     def phase_settings(self) -> RunSettings:
