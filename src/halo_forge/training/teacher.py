@@ -29,7 +29,7 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
     if isinstance(given, Mapping):
         return {_field_name(key): value for key, value in given.items()}
     options: dict[str, Any] = {}
-    for text in several(given):
+    for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")
         if not equals:
             raise UserError(f"--teacher-option {text}: write KEY=VALUE, such as think-budget=4096")

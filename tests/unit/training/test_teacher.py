@@ -32,6 +32,8 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
         ({"teacher": "big", "teacher_option": ["price-in=1"]}, "--teacher-option: --price-out is missing"),
         ({"teacher": "big", "teacher_option": ["think-buget=1"]}, "did you mean 'think-budget'"),
         ({"teacher": "big", "teacher_option": ["thinking"]}, "write KEY=VALUE"),
+        ({"teacher": "big", "teacher_option": 4096}, "4096: write KEY=VALUE"),
+        ({"teacher": "big", "teacher_option": [True]}, "True: write KEY=VALUE"),
         ({"teacher": "big", "teacher_option": {"temperature": 99}}, "--temperature 99"),
     ],
 )
