@@ -30,6 +30,7 @@ _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer"
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
+_SHORT_ANSWER = 20  # characters
 
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 
@@ -60,6 +61,7 @@ class Row:
         self._columns = columns
         data = {name: value for name, value in _with_only_instance(data).items() if not _is_missing(value)}
         self._cells = {name.lower(): value for name, value in data.items()}
+        self._text = str(self._cells.get("text", ""))
         self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
 
     def is_bad(self) -> bool:
@@ -76,8 +78,8 @@ class Row:
         else:
             answer = self._answer()
             question = self._question(answer)
-            is_in_text = answer is None and self._cells.keys().isdisjoint(_ANSWERS) and self._is_in_text(question)
-            if "text" in self.unread and (question is None or is_in_text):
+            has_no_answer = answer is None and self._cells.keys().isdisjoint(_ANSWERS)
+            if "text" in self.unread and (question is None or (has_no_answer and str(question) in self._text)):
                 return {"text": self._take("text")}
 
         if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
@@ -98,9 +100,6 @@ class Row:
 
     def _present(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if name in self.unread or (name == "messages" and name in self._cells)]
-
-    def _is_in_text(self, value: object) -> bool:
-        return str(value) in str(self._cells.get("text", ""))
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
@@ -139,7 +138,7 @@ class Row:
             return self._take("prompt")
         if not names and "prompt" in self.unread:
             names = ["prompt"]
-        elif not names and answer is not None and not self._is_in_text(answer):
+        elif not names and answer is not None and not _is_answered_in(self._text, str(answer)):
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
         names += self._present(_DETAILS)
         if len(names) == 1:
@@ -186,6 +185,13 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
         case [dict(instance)]:
             return {name: value for name, value in data.items() if name != "instances"} | instance
     return data
+
+
+def _is_answered_in(text: str, answer: str) -> bool:
+    """Whether a text includes its answer. A short one may be in the question by chance, so it has to end the text."""
+    if len(answer) > _SHORT_ANSWER:
+        return answer in text
+    return answer in text and _SPECIAL_TOKENS.fullmatch(text[text.rfind(answer) + len(answer) :]) is not None
 
 
 def _are_messages(value: object) -> bool:
