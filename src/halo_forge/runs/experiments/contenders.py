@@ -12,7 +12,7 @@ import statistics
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -148,7 +148,7 @@ class StoredResult:
     seed: int
 
     def shared_problems(self, problems: Sequence[Problem]) -> list[Problem]:
-        """The `problems` that the result covers. Raises `UserError` if there are none, or if one has changed."""
+        """The `problems` that the result has, with its groups. Raises `UserError` if one has changed, or for none."""
         path, counts = quote_path(self.whole.path or self.name), self.whole.problems
         if counts is None:
             raise UserError(f"{path} holds totals only, and a paired test needs every problem's counts; give its model")
@@ -161,7 +161,7 @@ class StoredResult:
                     f"{path} has another problem under the id {quote(problem.id)}; give the --prompts that it was "
                     "measured on, or its model"
                 )
-        return shared
+        return [replace(problem, group=counts[problem.id].group or problem.group) for problem in shared]
 
     @property
     def samples_each(self) -> int:

@@ -25,6 +25,7 @@ from halo_forge.runs.experiments.decide import decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import smallest_difference
+from halo_forge.training.summary import record_groups
 from halo_forge.types.events import Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
@@ -453,3 +454,13 @@ def test_a_stored_baseline_gets_its_given_name_and_only_its_first_tries_count() 
 def test_a_part_of_an_agents_result_needs_an_agent_as_its_candidate() -> None:
     part = result("x", [(1, 1)], {"sampling": {"agent": {"max_steps": 5}}})  # it has no counts of episodes
     assert refusal(planned, part, GOOD) == "x.json was measured with an agent; give --agent"
+
+
+def test_the_groups_of_a_stored_baseline_count_as_one_observation() -> None:
+    """The test of a training records groups that its problem file does not have."""
+    write_models([*IDS, *"uvwxyz"])
+    write_answers("good.jsonl", **dict.fromkeys(IDS, (RIGHT,)), **dict.fromkeys("uvwxyz", (NO_CODE,)))
+    run(model=BAD, samples=1, output="bad.json")
+    record_groups(Path("bad.json"), dict.fromkeys(IDS, "g") | {name: name for name in "uvwxyz"})
+    decision, _ = decided("bad.json", GOOD)
+    assert (decision.finding, decision.comparison.pairs[0].distinguishable) == (Conclusion.UNDECIDED, False)
