@@ -201,7 +201,7 @@ def _prepare(
     _declare_files(sides, folder, page)
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
     groups = {problem.id: problem.group or problem.id for problem in problems}
-    _check_enough_problems(question, looks[-1], len(set(groups.values())), listener)
+    _check_enough_problems(question, looks, len(set(groups.values())), listener)
     return _Design(question, sides, ids, groups, looks, folder, path_of(page))
 
 
@@ -305,12 +305,14 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     return 1 if is_greedy else limit
 
 
-def _check_enough_problems(question: Question, last: Look, observations: int, listener: Listener) -> None:
+def _check_enough_problems(question: Question, looks: Sequence[Look], observations: int, listener: Listener) -> None:
     """Raise if there are too few problems for any decision. Warn if there are too few to show equivalence."""
+    last = looks[-1]
+    samples = min(len(looks), 2)  # with 2, even a few groups are checked at the level of the last of several looks
     unit = "problem" if observations == last.problems else "problem group"
     size = pluralise(observations, unit)
-    if not can_settle(question, observations, last.samples):
-        fewest = fewest_problems(question, last.samples)
+    if not can_settle(question, observations, samples):
+        fewest = fewest_problems(question, samples)
         needed = "give a smaller --margin" if fewest is None else f"give at least {fewest} {unit}s, better a hundred"
         raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
     zero_differences = [0.0] * observations

@@ -464,3 +464,10 @@ def test_the_groups_of_a_stored_baseline_count_as_one_observation() -> None:
     record_groups(Path("bad.json"), dict.fromkeys(IDS, "g") | {name: name for name in "uvwxyz"})
     decision, _ = decided("bad.json", GOOD)
     assert (decision.finding, decision.comparison.pairs[0].distinguishable) == (Conclusion.UNDECIDED, False)
+
+
+def test_too_few_groups_are_judged_at_the_level_of_the_last_look(monkeypatch: pytest.MonkeyPatch) -> None:
+    ids = [f"p{number}" for number in range(48)]  # enough for two looks, so the last has 2.5%
+    write_models(ids)
+    change_problems(monkeypatch, **{name: {"group": f"g{number % 6}"} for number, name in enumerate(ids)})
+    assert "give at least 7 problem groups" in refusal(planned, BAD, GOOD, max_samples=1, kind=TooFewProblems)
