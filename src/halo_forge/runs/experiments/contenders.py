@@ -28,6 +28,7 @@ from halo_forge.runs.identity import FORMAT, problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.program.definition import read_program
 from halo_forge.store.files import RunFiles, store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.types import Problem
@@ -107,12 +108,13 @@ class SampledModel:
             self.listener(event)
 
 
-def earlier_runs(name: str, problems: ProblemSet) -> list[RunFiles]:
+def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFiles]:
     """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
     others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
+    program = () if spec.agent_program is None else ("in", read_program(str(spec.agent_program)).name)
     prompts = problem_hashes(problems)["prompts"]
     runs = []
-    for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
+    for path in (Path("results", f"{safe_name(name, *program, problems.name)}.json"), *sorted(others)):
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
             identity = read_identity(run) or {}

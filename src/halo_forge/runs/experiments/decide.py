@@ -186,7 +186,7 @@ def _prepare(
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
                 changes["max_tokens"] = entry.for_problems(problem_set.problems).sampling_settings().max_tokens
             run = RunSpec(**entry.given() | changes)
-            earlier = earlier_runs(name, problem_set)
+            earlier = earlier_runs(name, run, problem_set)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")

@@ -20,7 +20,7 @@ from halo_forge.errors import EngineError, TooFewProblems, UserError
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.runs.experiments.contenders import StoredResult
+from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
@@ -43,6 +43,7 @@ from support.running import (
     read_lines,
     refusal,
     run,
+    spec,
     write_answers,
     write_lines,
     write_problems,
@@ -471,3 +472,9 @@ def test_too_few_groups_are_judged_at_the_level_of_the_last_look(monkeypatch: py
     write_models(ids)
     change_problems(monkeypatch, **{name: {"group": f"g{number % 6}"} for number, name in enumerate(ids)})
     assert "give at least 7 problem groups" in refusal(planned, BAD, GOOD, max_samples=1, kind=TooFewProblems)
+
+
+def test_the_earlier_run_of_an_agent_program_is_found_under_its_default_name() -> None:
+    run(model=BAD, samples=1, output=None, model_name="bad in opencode")  # the name that such a run gets
+    (found,) = earlier_runs("bad", spec(agent_program="opencode"), load_problems("p.jsonl"))
+    assert found.result == Path("results/bad-in-opencode-p.json")
