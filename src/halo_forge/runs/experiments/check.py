@@ -6,17 +6,16 @@ import contextlib
 import hashlib
 import json
 import math
-import os
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import Cancelled
+from halo_forge.models.registry import find_model
 from halo_forge.runs.child import call_in_child
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
-from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
@@ -109,22 +108,14 @@ def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Jud
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
-    categories = [problem.category for problem in judging.problems.problems]  # a problem's hash leaves them out
-    content = [
-        __version__,
-        JUDGE_REVISION,
-        settings,
-        sampling,
-        judging.identity(),
-        categories,
-        _file_states(spec.model),
-    ]
+    labels = [(problem.category, problem.group) for problem in judging.problems.problems]  # not in a problem's hash
+    content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), labels, _file_states(spec)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 
 
-def _file_states(model: object) -> list[tuple[str, int, int]]:
+def _file_states(spec: RunSpec) -> list[tuple[str, int, int]]:
     """The path, size and modification time of a model's files. Hashing them is slow, so only the run does it."""
-    if not isinstance(model, str) or not os.path.exists(name := model.removeprefix(SCRIPTED)):
+    if callable(spec.model) or (path := find_model(str(spec.model), spec.engine).path) is None:
         return []
-    files = sorted(file for file in (Path(name), *Path(name).glob("**/*")) if file.is_file())
+    files = sorted(file for file in (path, *path.glob("**/*")) if file.is_file())
     return [(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files]

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, SuiteFailed
-from halo_forge.runs.experiments.check import CheckRequest, check, check_in_child
+from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.precision import smallest_difference
@@ -21,6 +21,7 @@ from support.running import (
     RIGHT,
     UNJUDGEABLE,
     Events,
+    change_problems,
     files_in,
     other_run,
     passes,
@@ -208,3 +209,15 @@ def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) 
         refusal(check, CheckRequest({"x": spec()}, 0.05, dry_run=False), ignore, cancelled, kind=Cancelled) == "stopped"
     )
     assert refusal(digests, x=spec(prompts="p.jsonl", only="r.json")).startswith("x: ")
+
+
+def test_a_complete_cell_gets_the_new_groups_of_its_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    measured(suite(BAD, samples=1))
+    change_problems(monkeypatch, a={"group": "g"}, b={"group": "g"})
+    assert measured(suite(BAD, samples=1))[0].results["bad", "p"].groups_of("ab") == ["g", "g"]
+
+
+def test_the_files_of_a_cycle_are_watched_under_its_alias() -> None:
+    write_lines("raft/cycle_1/final_model/config.json", [{}])
+    ((path, *_),) = _file_states(spec(model="raft/cycle_1_final"))
+    assert path == "raft/cycle_1/final_model/config.json"
