@@ -127,7 +127,7 @@ def plan_suite(
     suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
 ) -> DryRun:
     """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
-    specs = suite.specs(fresh=fresh, rejudge=rejudge)
+    specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
     declare_files(suite, specs)
     return _check(suite, specs, listener, cancel, dry_run=True).plan
 

@@ -132,7 +132,9 @@ def test_a_cell_with_unjudged_samples_has_a_result_and_a_failure() -> None:
 
 def test_new_cells_get_the_prompts_of_the_started_ones() -> None:
     measured(suite(BAD, samples=1, prompt_revision=1))
+    plan_suite(suite(BAD, M, samples=1), dry_events := Events(), threading.Event())
     found, events = measured(suite(BAD, M, samples=1))
+    assert dry_events.notes[:1] == events.notes[:1]
     assert events.notes[0] == f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}"
     assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
     assert cells(measured(suite(BAD, M, samples=1))[1])[1] == "[2/2] m on p: complete"
