@@ -150,7 +150,7 @@ def _check(
     model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
     titled = {" on ".join(cell): spec for cell, spec in specs.items()}
-    with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
+    with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
         return check_in_child(CheckRequest(titled, alpha, dry_run), listener, cancel)
 
 
@@ -172,7 +172,7 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
     except HaloForgeError as error:
         return None, str(error)
     if result.total_missing:
-        return None, f"{result.total_missing} samples are missing"
+        return None, f"{pluralise(result.total_missing, 'sample is', 'samples are')} missing"
     failure = f"{pluralise(result.total_unscored, 'sample')} could not be judged" if result.total_unscored else None
     return (result if result.total else None), failure  # `total` counts the problems with a verdict
 

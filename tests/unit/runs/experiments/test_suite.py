@@ -223,3 +223,10 @@ def test_the_files_of_a_cycle_are_watched_under_its_alias() -> None:
     write_lines("raft/cycle_1/final_model/config.json", [{}])
     ((path, *_),) = _file_states(spec(model="raft/cycle_1_final"))
     assert path == "raft/cycle_1/final_model/config.json"
+
+
+def test_one_run_and_one_sample_are_singular() -> None:
+    write_answers("bad.jsonl", a=[NO_CODE])
+    refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=SuiteFailed)
+    assert events.of(Waiting)[0] == Waiting("checking 1 run")
+    assert events.alarms[-1] == "bad on p failed: 1 sample is missing"
