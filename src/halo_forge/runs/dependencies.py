@@ -11,23 +11,19 @@ from halo_forge.problems.findings import caveats_of
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.registry import Tasks, kind_of
-from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note
 
 
 def mark_unavailable(problems: ProblemSet) -> ProblemSet:
     """Set `Problem.fault` (why it cannot be judged) on each problem that needs a package that failed to install."""
-    marked = tuple(map(_with_known_fault, problems.problems))
-    if all(new is old for new, old in zip(marked, problems.problems, strict=True)):
+    judgeable = (problem for problem in problems.problems if problem.fault is None)
+    faults = {problem.id: fault for problem in judgeable if (fault := kind_of(problem).known_fault(problem))}
+    if not faults:
         return problems
+    marked = mark_unjudgeable(problems, faults, allow_all=True)
     outdated_caveats = caveats_of(problems.findings, problems.problems)
     other_caveats = (caveat for caveat in problems.caveats if caveat not in outdated_caveats)
-    return replace(problems, problems=marked, caveats=(*other_caveats, *caveats_of(problems.findings, marked)))
-
-
-def _with_known_fault(problem: Problem) -> Problem:
-    fault = kind_of(problem).known_fault(problem) if problem.fault is None else None
-    return problem if fault is None else replace(problem, fault=fault)
+    return replace(marked, caveats=(*other_caveats, *caveats_of(problems.findings, marked.problems)))
 
 
 def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_all: bool = False) -> ProblemSet:
