@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import contextmanager
 from typing import Any
 
 import peft
@@ -44,35 +44,24 @@ def _squared_norm(tensor: Any) -> float:
     return float(tensor.detach().float().square().sum())
 
 
-def same_output(layer: Any) -> AbstractContextManager[None]:
+@contextmanager
+def same_output(layer: Any) -> Iterator[None]:
     """A context manager for merging a layer's adapter. It checks that merging does not change the layer's output."""
-    if isinstance(layer, peft.tuners.lora.ParamWrapper):
-        return _same_parameter(layer)
-    return _same_linear_output(layer) if isinstance(layer, peft.tuners.lora.Linear) else nullcontext()
-
-
-@contextmanager
-def _same_linear_output(layer: Any) -> Iterator[None]:
-    weight = layer.get_base_layer().weight
-    inputs = torch.randn(_LAYER_INPUTS, layer.in_features, dtype=weight.dtype, device=weight.device)
     with torch.no_grad():
-        before = layer(inputs)
-        yield
-        _check_equal(layer.get_base_layer()(inputs), before)
+        if isinstance(layer, peft.tuners.lora.ParamWrapper):
+            # Experts can only be called with a routing, so compare the weights that such a call would use.
+            with layer._activate_lora(layer.active_adapters):
+                adapted = layer.get_param().clone()
+            yield
+            merged = layer.get_param()
+        else:
+            weight = layer.get_base_layer().weight
+            inputs = torch.randn(_LAYER_INPUTS, layer.in_features, dtype=weight.dtype, device=weight.device)
+            adapted = layer(inputs)
+            yield
+            merged = layer.get_base_layer()(inputs)
 
-
-@contextmanager
-def _same_parameter(layer: Any) -> Iterator[None]:
-    """Experts can only be called with a routing, so compare the weights that such a call would use."""
-    with torch.no_grad():
-        with layer._activate_lora(layer.active_adapters):
-            before = layer.get_param().clone()
-        yield
-        _check_equal(layer.get_param(), before)
-
-
-def _check_equal(merged: Any, adapted: Any) -> None:
-    error = float((merged - adapted).norm() / adapted.norm().clamp(min=1e-12))
+        error = float((merged - adapted).norm() / adapted.norm().clamp(min=1e-12))
     if not error < _LAYER_ERROR:  # negated, so that NaN fails too
         raise TrainingError(f"the merged weights are not base and adapter: a layer's output differs by {error:.2%}")
 
