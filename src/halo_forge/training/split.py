@@ -77,9 +77,8 @@ def _split_by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[
     return part_of
 
 
-def overlap(train: Iterable[Problem], test: Iterable[Problem]) -> list[tuple[str, str]]:
+def overlap(train: Sequence[Problem], test: Sequence[Problem]) -> list[tuple[str, str]]:
     """Pairs of ids (training problem, test problem) that have the same concept or the same fingerprint."""
-    train, test = list(train), list(test)
     same_as: dict[int, str] = {}
     found = matches(list(map(Fingerprint.of, train)), list(map(Fingerprint.of, test)))
     for problem, positions in zip(test, found, strict=True):
