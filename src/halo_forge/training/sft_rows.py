@@ -189,9 +189,10 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
 
 def _is_answered_in(text: str, answer: str) -> bool:
     """Whether a text includes its answer. A short one may be in the question by chance, so it has to end the text."""
-    if len(answer) > _SHORT_ANSWER:
-        return answer in text
-    return answer in text and _SPECIAL_TOKENS.fullmatch(text[text.rfind(answer) + len(answer) :]) is not None
+    if answer not in text:
+        return False
+    rest = text[text.rfind(answer) + len(answer) :].lstrip(".`\n ")  # a full stop or a fence may close it
+    return len(answer) > _SHORT_ANSWER or _SPECIAL_TOKENS.fullmatch(rest) is not None
 
 
 def _are_messages(value: object) -> bool:

@@ -164,7 +164,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"input": "q", "output": "so: a", "solution": "a"}, [("[u:q]", "so: a|")]),
         ({"text": "q", "code": "a"}, [("[u:q]", "a|")]),
         ({"text": "4 / 2 + 2?", "answer": "4"}, [("[u:4 / 2 + 2?]", "4|")]),
-        ({"text": "2 + 2? 4</s>", "answer": "4"}, [("2", " + 2? 4</s>|")]),
+        ({"text": "2 + 2? 4.</s>", "answer": "4"}, [("2", " + 2? 4.</s>|")]),
         ({"text": f"q {'a' * 21} why", "code": "a" * 21}, [("q", f" {'a' * 21} why|")]),
         ({"title": "t", "description": "q", "solution": "a"}, [("[u:t\n\nq]", "a|")]),
         ({"title": "t", "description": "q", "answer": "No"}, [("[u:t\n\nq]", "No|")]),
