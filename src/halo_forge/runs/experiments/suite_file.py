@@ -16,6 +16,7 @@ from typing import Any
 from halo_forge._util.files import read_toml, stem
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.models.built_in import MODELS
+from halo_forge.models.directories import model_directory
 from halo_forge.problems import problem_set_names
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.runs.fields import SCRIPTED, expand_user_path
@@ -198,7 +199,7 @@ def _path_in_folder(value: object, folder: str) -> object:
         return value
     prefix = next(prefix for prefix in (SCRIPTED, "@", "") if value.startswith(prefix))
     path = os.path.join(folder, value.removeprefix(prefix))
-    return prefix + path if os.path.exists(path) else value
+    return prefix + path if os.path.exists(path) or model_directory(Path(path)) else value  # cycle_N_final is no file
 
 
 def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:

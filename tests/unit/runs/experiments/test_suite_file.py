@@ -192,3 +192,10 @@ def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
     Path("evals/hosts.txt").touch()
     read = suite('model = "@hosts.txt"\ncluster = "@hosts.txt"', "evals/s.toml")
     assert read.shared == {"model": "@evals/hosts.txt", "cluster": "@evals/hosts.txt"}
+
+
+def test_the_alias_of_a_cycle_is_found_in_the_folder_of_the_suite() -> None:
+    Path("sub/cycle_1/final_model").mkdir(parents=True)
+    Path("sub/cycle_1/final_model/config.json").write_text("{}")
+    Path("sub/s.toml").write_text('models = ["cycle_1_final"]')
+    assert read_suite("sub/s.toml").models == {"cycle_1_final": {"model": "sub/cycle_1_final"}}
