@@ -43,10 +43,12 @@ from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import stored_prompt_revision
-from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.runs.resume import started_run, stored_prompt_revision
+from halo_forge.runs.spec import DEFAULT_SAMPLES, GAP_LIMITS, RunSpec
+from halo_forge.store import RunFiles
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
+from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -164,10 +166,10 @@ def _prepare(
     folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
     problems = [problem for problem in problem_set.problems if problem.fault is None]
-    revision = _prompt_revision(entries, [folder / f"{name}.json" for name in names], spec, listener)
+    outputs = [folder / f"{name}.json" for name in names]
+    revision = _prompt_revision(entries, outputs, spec, listener)
     sides: list[Contender] = []
-    for entry, name in zip(entries, names, strict=True):
-        output = folder / f"{name}.json"
+    for entry, name, output in zip(entries, names, outputs, strict=True):
         if isinstance(entry, Result):
             _check_stored_result(entry, spec.for_problems(problem_set.problems))
             if has_other_revision(entry):  # warn before any token is paid for
@@ -184,7 +186,7 @@ def _prepare(
             if settings.model_name or callable(entry.model):
                 changes["model_name"] = name
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
-                changes["max_tokens"] = entry.for_problems(problem_set.problems).sampling_settings().max_tokens
+                changes["max_tokens"] = _gap_limit(entry, problem_set.problems, outputs)
             run = RunSpec(**entry.given() | changes)
             earlier = earlier_runs(name, run, problem_set)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
@@ -229,6 +231,16 @@ def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: R
     if revision != PROMPT_REVISION:
         listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
     return revision
+
+
+def _gap_limit(spec: RunSpec, problems: Sequence[Problem], outputs: Sequence[Path]) -> int:
+    """The token limit for fill-in-the-middle. A started decision keeps its default, as a single run does."""
+    if spec.max_tokens is None and not spec.fresh:
+        for output in outputs:
+            limit = as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
+            if limit in GAP_LIMITS:
+                return int(limit)
+    return spec.for_problems(problems).sampling_settings().max_tokens
 
 
 def _stored_result(model: Any) -> Result | None:

@@ -478,3 +478,11 @@ def test_the_earlier_run_of_an_agent_program_is_found_under_its_default_name() -
     run(model=BAD, samples=1, output=None, model_name="bad in opencode")  # the name that such a run gets
     (found,) = earlier_runs("bad", spec(agent_program="opencode"), load_problems("p.jsonl"))
     assert found.result == Path("results/bad-in-opencode-p.json")
+
+
+def test_a_decision_that_gets_more_problems_keeps_its_token_limit() -> None:
+    solutions = dict.fromkeys(IDS, "ok") | {IDS[-1]: "ok\ntrue"}
+    write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in IDS))
+    decided(BAD, SAME, fim_template="qwen", max_samples=1, limit=7)
+    decision, _ = decided(BAD, SAME, fim_template="qwen", max_samples=1)
+    assert (decision.candidate.total, decision.candidate.setting("sampling", "max_tokens")) == (8, 64)
