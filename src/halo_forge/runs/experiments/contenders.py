@@ -111,10 +111,11 @@ class SampledModel:
 def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFiles]:
     """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
     others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
-    program = () if spec.agent_program is None else ("in", read_program(str(spec.agent_program)).name)
+    if spec.agent_program is not None and not spec.model_name:  # such a run is named after its program too
+        name = f"{name} in {read_program(str(spec.agent_program)).name}"
     prompts = problem_hashes(problems)["prompts"]
     runs = []
-    for path in (Path("results", f"{safe_name(name, *program, problems.name)}.json"), *sorted(others)):
+    for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
             identity = read_identity(run) or {}

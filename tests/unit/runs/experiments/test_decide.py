@@ -478,6 +478,7 @@ def test_the_earlier_run_of_an_agent_program_is_found_under_its_default_name() -
     run(model=BAD, samples=1, output=None, model_name="bad in opencode")  # the name that such a run gets
     (found,) = earlier_runs("bad", spec(agent_program="opencode"), load_problems("p.jsonl"))
     assert found.result == Path("results/bad-in-opencode-p.json")
+    assert earlier_runs("bad", spec(agent_program="opencode", model_name="bad"), load_problems("p.jsonl")) == []
 
 
 def test_a_decision_that_gets_more_problems_keeps_its_token_limit() -> None:
