@@ -12,7 +12,7 @@ import statistics
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,7 @@ from halo_forge.runs.identity import FORMAT, problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.program.definition import read_program
 from halo_forge.store.files import RunFiles, store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.types import Problem
@@ -107,9 +108,11 @@ class SampledModel:
             self.listener(event)
 
 
-def earlier_runs(name: str, problems: ProblemSet) -> list[RunFiles]:
+def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFiles]:
     """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
     others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
+    if spec.agent_program is not None and not spec.model_name:  # such a run is named after its program too
+        name = f"{name} in {read_program(str(spec.agent_program)).name}"
     prompts = problem_hashes(problems)["prompts"]
     runs = []
     for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
@@ -148,7 +151,7 @@ class StoredResult:
     seed: int
 
     def shared_problems(self, problems: Sequence[Problem]) -> list[Problem]:
-        """The `problems` that the result covers. Raises `UserError` if there are none, or if one has changed."""
+        """The `problems` that the result has, with its groups. Raises `UserError` if one has changed, or for none."""
         path, counts = quote_path(self.whole.path or self.name), self.whole.problems
         if counts is None:
             raise UserError(f"{path} holds totals only, and a paired test needs every problem's counts; give its model")
@@ -161,7 +164,7 @@ class StoredResult:
                     f"{path} has another problem under the id {quote(problem.id)}; give the --prompts that it was "
                     "measured on, or its model"
                 )
-        return shared
+        return [replace(problem, group=counts[problem.id].group or problem.group) for problem in shared]
 
     @property
     def samples_each(self) -> int:

@@ -43,10 +43,12 @@ from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import stored_prompt_revision
-from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.runs.resume import started_run, stored_prompt_revision
+from halo_forge.runs.spec import DEFAULT_SAMPLES, GAP_LIMITS, RunSpec
+from halo_forge.store import RunFiles
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
+from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -164,10 +166,10 @@ def _prepare(
     folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
     problems = [problem for problem in problem_set.problems if problem.fault is None]
-    revision = _prompt_revision(entries, [folder / f"{name}.json" for name in names], spec, listener)
+    outputs = [folder / f"{name}.json" for name in names]
+    revision = _prompt_revision(entries, outputs, spec, listener)
     sides: list[Contender] = []
-    for entry, name in zip(entries, names, strict=True):
-        output = folder / f"{name}.json"
+    for entry, name, output in zip(entries, names, outputs, strict=True):
         if isinstance(entry, Result):
             _check_stored_result(entry, spec.for_problems(problem_set.problems))
             if has_other_revision(entry):  # warn before any token is paid for
@@ -184,9 +186,9 @@ def _prepare(
             if settings.model_name or callable(entry.model):
                 changes["model_name"] = name
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
-                changes["max_tokens"] = entry.for_problems(problem_set.problems).sampling_settings().max_tokens
+                changes["max_tokens"] = _gap_limit(entry, problem_set.problems, outputs)
             run = RunSpec(**entry.given() | changes)
-            earlier = earlier_runs(name, problem_set)
+            earlier = earlier_runs(name, run, problem_set)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
@@ -201,7 +203,7 @@ def _prepare(
     _declare_files(sides, folder, page)
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
     groups = {problem.id: problem.group or problem.id for problem in problems}
-    _check_enough_problems(question, looks[-1], len(set(groups.values())), listener)
+    _check_enough_problems(question, looks, len(set(groups.values())), listener)
     return _Design(question, sides, ids, groups, looks, folder, path_of(page))
 
 
@@ -229,6 +231,16 @@ def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: R
     if revision != PROMPT_REVISION:
         listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
     return revision
+
+
+def _gap_limit(spec: RunSpec, problems: Sequence[Problem], outputs: Sequence[Path]) -> int:
+    """The token limit for fill-in-the-middle. A started decision keeps its default, as a single run does."""
+    if spec.max_tokens is None and not spec.fresh:
+        for output in outputs:
+            limit = as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
+            if limit in GAP_LIMITS:
+                return int(limit)
+    return spec.for_problems(problems).sampling_settings().max_tokens
 
 
 def _stored_result(model: Any) -> Result | None:
@@ -305,12 +317,14 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     return 1 if is_greedy else limit
 
 
-def _check_enough_problems(question: Question, last: Look, observations: int, listener: Listener) -> None:
+def _check_enough_problems(question: Question, looks: Sequence[Look], observations: int, listener: Listener) -> None:
     """Raise if there are too few problems for any decision. Warn if there are too few to show equivalence."""
+    last = looks[-1]
+    samples = min(len(looks), 2)  # with 2, even a few groups are checked at the level of the last of several looks
     unit = "problem" if observations == last.problems else "problem group"
     size = pluralise(observations, unit)
-    if not can_settle(question, observations, last.samples):
-        fewest = fewest_problems(question, last.samples)
+    if not can_settle(question, observations, samples):
+        fewest = fewest_problems(question, samples)
         needed = "give a smaller --margin" if fewest is None else f"give at least {fewest} {unit}s, better a hundred"
         raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
     zero_differences = [0.0] * observations

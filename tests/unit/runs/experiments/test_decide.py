@@ -20,11 +20,12 @@ from halo_forge.errors import EngineError, TooFewProblems, UserError
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.runs.experiments.contenders import StoredResult
+from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import smallest_difference
+from halo_forge.training.summary import record_groups
 from halo_forge.types.events import Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
@@ -42,6 +43,7 @@ from support.running import (
     read_lines,
     refusal,
     run,
+    spec,
     write_answers,
     write_lines,
     write_problems,
@@ -453,3 +455,35 @@ def test_a_stored_baseline_gets_its_given_name_and_only_its_first_tries_count() 
 def test_a_part_of_an_agents_result_needs_an_agent_as_its_candidate() -> None:
     part = result("x", [(1, 1)], {"sampling": {"agent": {"max_steps": 5}}})  # it has no counts of episodes
     assert refusal(planned, part, GOOD) == "x.json was measured with an agent; give --agent"
+
+
+def test_the_groups_of_a_stored_baseline_count_as_one_observation() -> None:
+    """The test of a training records groups that its problem file does not have."""
+    write_models([*IDS, *"uvwxyz"])
+    write_answers("good.jsonl", **dict.fromkeys(IDS, (RIGHT,)), **dict.fromkeys("uvwxyz", (NO_CODE,)))
+    run(model=BAD, samples=1, output="bad.json")
+    record_groups(Path("bad.json"), dict.fromkeys(IDS, "g") | {name: name for name in "uvwxyz"})
+    decision, _ = decided("bad.json", GOOD)
+    assert (decision.finding, decision.comparison.pairs[0].distinguishable) == (Conclusion.UNDECIDED, False)
+
+
+def test_too_few_groups_are_judged_at_the_level_of_the_last_look(monkeypatch: pytest.MonkeyPatch) -> None:
+    ids = [f"p{number}" for number in range(48)]  # enough for two looks, so the last has 2.5%
+    write_models(ids)
+    change_problems(monkeypatch, **{name: {"group": f"g{number % 6}"} for number, name in enumerate(ids)})
+    assert "give at least 7 problem groups" in refusal(planned, BAD, GOOD, max_samples=1, kind=TooFewProblems)
+
+
+def test_the_earlier_run_of_an_agent_program_is_found_under_its_default_name() -> None:
+    run(model=BAD, samples=1, output=None, model_name="bad in opencode")  # the name that such a run gets
+    (found,) = earlier_runs("bad", spec(agent_program="opencode"), load_problems("p.jsonl"))
+    assert found.result == Path("results/bad-in-opencode-p.json")
+    assert earlier_runs("bad", spec(agent_program="opencode", model_name="bad"), load_problems("p.jsonl")) == []
+
+
+def test_a_decision_that_gets_more_problems_keeps_its_token_limit() -> None:
+    solutions = dict.fromkeys(IDS, "ok") | {IDS[-1]: "ok\ntrue"}
+    write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in IDS))
+    decided(BAD, SAME, fim_template="qwen", max_samples=1, limit=7)
+    decision, _ = decided(BAD, SAME, fim_template="qwen", max_samples=1)
+    assert (decision.candidate.total, decision.candidate.setting("sampling", "max_tokens")) == (8, 64)

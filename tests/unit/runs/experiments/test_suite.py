@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, SuiteFailed
-from halo_forge.runs.experiments.check import CheckRequest, check, check_in_child
+from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.precision import smallest_difference
@@ -21,6 +21,7 @@ from support.running import (
     RIGHT,
     UNJUDGEABLE,
     Events,
+    change_problems,
     files_in,
     other_run,
     passes,
@@ -131,7 +132,9 @@ def test_a_cell_with_unjudged_samples_has_a_result_and_a_failure() -> None:
 
 def test_new_cells_get_the_prompts_of_the_started_ones() -> None:
     measured(suite(BAD, samples=1, prompt_revision=1))
+    plan_suite(suite(BAD, M, samples=1), dry_events := Events(), threading.Event())
     found, events = measured(suite(BAD, M, samples=1))
+    assert dry_events.notes[:1] == events.notes[:1]
     assert events.notes[0] == f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}"
     assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
     assert cells(measured(suite(BAD, M, samples=1))[1])[1] == "[2/2] m on p: complete"
@@ -208,3 +211,22 @@ def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) 
         refusal(check, CheckRequest({"x": spec()}, 0.05, dry_run=False), ignore, cancelled, kind=Cancelled) == "stopped"
     )
     assert refusal(digests, x=spec(prompts="p.jsonl", only="r.json")).startswith("x: ")
+
+
+def test_a_complete_cell_gets_the_new_groups_of_its_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    measured(suite(BAD, samples=1))
+    change_problems(monkeypatch, a={"group": "g"}, b={"group": "g"})
+    assert measured(suite(BAD, samples=1))[0].results["bad", "p"].groups_of("ab") == ["g", "g"]
+
+
+def test_the_files_of_a_cycle_are_watched_under_its_alias() -> None:
+    write_lines("raft/cycle_1/final_model/config.json", [{}])
+    ((path, *_),) = _file_states(spec(model="raft/cycle_1_final"))
+    assert path == "raft/cycle_1/final_model/config.json"
+
+
+def test_one_run_and_one_sample_are_singular() -> None:
+    write_answers("bad.jsonl", a=[NO_CODE])
+    refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=SuiteFailed)
+    assert events.of(Waiting)[0] == Waiting("checking 1 run")
+    assert events.alarms[-1] == "bad on p failed: 1 sample is missing"
