@@ -52,7 +52,7 @@ def scores(verdicts: list[Verdict]) -> list[float | None]:
 def process_of(judge: Judge) -> int:
     """The process id of its judging process."""
     assert judge._client is not None
-    return judge._client._process.pid
+    return judge._client._child.process.pid
 
 
 def until(condition: Callable[[], object]) -> None:
@@ -271,7 +271,7 @@ def test_background_processes_of_other_code_are_left_alone() -> None:
     script = """
 subprocess.run(["sh", "-c", "(sleep 0.1 &)"], check=True)
 time.sleep(0.3)
-own = (judge._client._process.pid, judge._client._child._watchdog.pid)
+own = (judge._client._child.process.pid, judge._client._child._watchdog.pid)
 print([pid for pid in proc.children(__import__("os").getpid()) if pid not in own])
 """
     with start_caller(script) as caller:
@@ -282,7 +282,7 @@ def test_nothing_is_left_of_a_killed_caller() -> None:
     script = f"""
 judge.submit({SLEEPS!r}, **{TESTS!r})
 time.sleep(0.3)
-print(*proc.tree(judge._client._process.pid), flush=True)
+print(*proc.tree(judge._client._child.process.pid), flush=True)
 time.sleep(1000)
 """
     with start_caller(script) as caller:
@@ -303,7 +303,7 @@ def test_full_memory_costs_no_right_answer_its_reward(small_memory: Path) -> Non
     script = f"""
 from pathlib import Path
 
-for pid in proc.tree(judge._client._process.pid):  # the kernel kills these first
+for pid in proc.tree(judge._client._child.process.pid):  # the kernel kills these first
     Path(f"/proc/{{pid}}/oom_score_adj").write_text("1000")
 greedy = subprocess.Popen([sys.executable, "-c", "held = [bytes(2**20) + b'x' * 2**20 for _ in range(1000)]"])
 scores = set()

@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import threading
+from abc import ABC, abstractmethod
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
@@ -31,7 +32,6 @@ _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own childr
 _GRACE_S = 5  # the same after the parent has died; the sandbox's guard processes clean up the rest
 _MAX_THREADS = 65_536  # practically unlimited: calls may wait for each other, so a full pool could deadlock
 _FACTORY_CALL = 0  # the call number with which the child reports that the factory failed
-_END_MESSAGE = b""  # empty, so it ends the `while message := ...` loops of the sender and of the child
 
 _log = logging.getLogger(__name__)
 
@@ -44,8 +44,96 @@ def start_connected(module: str, *arguments: str, grace_s: int = 0, cwd: str | N
         return Child(command, grace_s=grace_s, pass_fds=[theirs.fileno()], stdout=subprocess.DEVNULL, cwd=cwd), ours
 
 
-class RemoteObject:
-    """A proxy for an object in a child process. `is_alive` is true until the child has exited."""
+class ChildConnection(ABC):
+    """The parent's end of a `start_connected` pipe. `is_alive` is true as long as the child takes messages.
+
+    One thread sends and another receives. So a caller never blocks on the child, even if it hangs, and Ctrl-C in a
+    caller cannot interrupt a message halfway.
+    """
+
+    _closed_message: str  # the error of the requests that `stop` cuts short
+
+    def __init__(self, child: Child, connection: Connection) -> None:
+        """Start both threads, so a subclass calls this once it is ready to receive."""
+        self.is_alive = True
+        self._child = child
+        self._connection = connection
+        self._lock = threading.Lock()
+        self._error: HaloForgeError | None = None  # why the child has ended, if that is known
+        self._outgoing: queue.SimpleQueue[object] = queue.SimpleQueue()  # `None` tells the child to exit
+        self._sender = threading.Thread(target=self._send_all, name="halo-forge-sender", daemon=True)
+        self._receiver = threading.Thread(target=self._receive_and_clean_up, name="halo-forge-receiver", daemon=True)
+        _open_connections.add(self)
+        self._sender.start()
+        self._receiver.start()
+
+    def stop(self) -> None:
+        """Tell the child to exit, without waiting for it. This is safe in a finalizer."""
+        self._error = self._error or JudgeError(self._closed_message)
+        self._outgoing.put(None)
+
+    def close(self, timeout_s: float = _END_TIMEOUT_S) -> None:
+        """End the child, and wait until it has cleaned up. The requests that have no reply yet fail."""
+        self.stop()
+        if self not in _open_connections:  # it has ended, or belongs to the process from which this one was forked
+            return
+        with suppress(subprocess.TimeoutExpired):
+            self._child.process.wait(timeout_s)
+        self._child.kill()  # the sandbox's guard processes clean up whatever it leaves
+        if threading.current_thread() is not self._receiver:  # a future's callback runs in that thread
+            self._receiver.join()
+
+    @abstractmethod
+    def _receive_all(self) -> None:
+        """Handle the child's messages, until there can be no more."""
+
+    @abstractmethod
+    def _fail_pending(self) -> None:
+        """Complete the requests that have no reply, now that the child has exited."""
+
+    def _send_all(self) -> None:
+        with suppress(OSError):  # the child has ended, which the receiver notices too
+            while (message := self._outgoing.get()) is not None:
+                self._connection.send(message)
+            self._connection.send(None)
+
+    def _receive_and_clean_up(self) -> None:
+        self._receive_all()
+
+        with suppress(subprocess.TimeoutExpired):  # the child is exiting
+            self._child.process.wait(_END_TIMEOUT_S)
+        self._child.close()
+        with self._lock:
+            self.is_alive = False
+        self._fail_pending()
+
+        self._outgoing.put(None)
+        self._sender.join()  # the sender must not use the descriptor after its number is reused
+        _open_connections.discard(self)
+        self._connection.close()
+
+    def _forget(self) -> None:
+        """After a fork, drop our handles to the child, so that it still notices when its real parent exits."""
+        self._lock = threading.Lock()
+        self.is_alive = False
+        self._error = JudgeError("this belongs to the process from which this one was forked")
+        self._child.forget()
+        self._connection.close()
+
+
+_open_connections: set[ChildConnection] = set()
+
+
+@after_fork
+def _forget_children() -> None:
+    while _open_connections:
+        _open_connections.pop()._forget()
+
+
+class RemoteObject(ChildConnection):
+    """A proxy for an object in a child process. Calls are pickled by the caller, which thus gets any error of that."""
+
+    _closed_message = "the episodes were closed"
 
     def __init__(self, factory: str, *arguments: object, cwd: str | None = None) -> None:
         """Start the child, and return without waiting for it. Raises `JudgeError` if no process can be started.
@@ -54,23 +142,13 @@ class RemoteObject:
             factory: ``MODULE:FUNCTION``. Given `arguments`, it returns a context manager that yields the object. If
                 that fails, every call raises its error.
         """
-        self.is_alive = True
-        self._lock = threading.Lock()
         self._call_numbers = itertools.count(_FACTORY_CALL + 1)
         self._pending: dict[int, Future[Any]] = {}
-        self._error: HaloForgeError | None = None  # why the child has ended, if that is known
-        self._outgoing: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         try:
-            self._child, self._connection = start_connected(__name__, factory, grace_s=_GRACE_S, cwd=cwd)
+            super().__init__(*start_connected(__name__, factory, grace_s=_GRACE_S, cwd=cwd))
         except OSError as error:
             raise JudgeError(f"no process can be started for the episodes: {error.strerror}") from error
-        _open_objects.add(self)
         self._outgoing.put(pickle.dumps(arguments))
-        # Send from a dedicated thread, so that Ctrl-C in a caller cannot interrupt a message halfway.
-        self._sender = threading.Thread(target=self._send_all, name="halo-forge-calls", daemon=True)
-        self._receiver = threading.Thread(target=self._receive_all, name="halo-forge-returns", daemon=True)
-        self._sender.start()
-        self._receiver.start()
 
     def call(self, method: str, *arguments: object, cancel: threading.Event | None = None) -> Any:
         """Call a method, and return its value.
@@ -105,46 +183,19 @@ class RemoteObject:
         in_order_with = number = None  # the child does not reply to a call without a number
         self._outgoing.put(pickle.dumps((in_order_with, number, method, arguments)))
 
-    def stop(self) -> None:
-        """Tell the child to exit, without waiting for it. This is safe in a finalizer."""
-        self._error = self._error or JudgeError("the episodes were closed")
-        self._outgoing.put(_END_MESSAGE)
-
-    def close(self, timeout_s: float = _END_TIMEOUT_S) -> None:
-        """End the child, and wait until it has cleaned up. Calls that are under way raise `JudgeError`."""
-        self.stop()
-        if self in _open_objects:  # false after a fork, where the child belongs to the original process
-            self._receiver.join(timeout_s)
-            self._child.kill()  # the sandbox's guard processes clean up whatever it leaves
-            self._receiver.join()
-
     def _exit_error(self) -> HaloForgeError:
         if self._error is not None:
             return type(self._error)(str(self._error))  # a copy for each caller
         return HostLost(f"the process of the episodes has ended (exit status {self._child.process.returncode})")
 
-    def _send_all(self) -> None:
-        with suppress(OSError):  # the child has ended, which the receiver notices too
-            while message := self._outgoing.get():
-                self._connection.send_bytes(message)
-            self._connection.send_bytes(_END_MESSAGE)
-
     def _receive_all(self) -> None:
         with suppress(EOFError, OSError):
             while True:
                 self._handle_message(*self._connection.recv())
-        # The pipe has closed, so the child is exiting. Wait for that, and then fail the calls that have no reply.
-        with suppress(subprocess.TimeoutExpired):
-            self._child.process.wait(_END_TIMEOUT_S)
-        self._child.close()
-        with self._lock:
-            self.is_alive = False
+
+    def _fail_pending(self) -> None:
         while self._pending:
             self._pending.popitem()[1].set_exception(self._exit_error())
-        self._outgoing.put(_END_MESSAGE)
-        self._sender.join()  # the sender must not use the descriptor after its number is reused
-        _open_objects.discard(self)
-        self._connection.close()
 
     def _handle_message(self, number: int | None, value: Any, error: HaloForgeError | None) -> None:
         if number is None:  # a warning that the child has logged
@@ -155,23 +206,6 @@ class RemoteObject:
             self._pending.pop(number).set_result(value)
         else:
             self._pending.pop(number).set_exception(error)
-
-    def _forget(self) -> None:
-        """After a fork, drop our handles to the child, so that it still notices when its real parent exits."""
-        self._lock = threading.Lock()
-        self.is_alive = False
-        self._error = JudgeError("this belongs to the process from which this one was forked")
-        self._child.forget()
-        self._connection.close()
-
-
-_open_objects: set[RemoteObject] = set()
-
-
-@after_fork
-def _forget_children() -> None:
-    while _open_objects:
-        _open_objects.pop()._forget()
 
 
 class ParentConnection(logging.Handler):
@@ -229,8 +263,9 @@ def _serve(descriptor: int, factory: str) -> None:
     threads = ThreadPoolExecutor(_MAX_THREADS)
     last_calls = WeakValueDictionary[int, Future[None]]()  # the latest call for each value of `in_order_with`
     try:
-        with resolve_name(factory)(*parent.connection.recv()) as target, suppress(EOFError, OSError):
-            while message := parent.connection.recv_bytes():
+        arguments = pickle.loads(parent.connection.recv())
+        with resolve_name(factory)(*arguments) as target, suppress(EOFError, OSError):
+            while (message := parent.connection.recv()) is not None:
                 order_key, *call = pickle.loads(message)
                 call_future = threads.submit(parent.answer, target, last_calls.get(order_key), *call)
                 if order_key is not None:

@@ -26,6 +26,7 @@ from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, 
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.verifiers.feedback import feedback
 
+_END_TIMEOUT_S = 10.0  # how long `close` waits for the judging process before killing it
 # Error messages name these Python keywords instead of the command-line options.
 _KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}
 
@@ -193,14 +194,12 @@ class Judge:
             self._closed = True
             client, self._client = self._client, None
         if client is not None:
-            client.close()
+            client.close(_END_TIMEOUT_S)
 
     def _after_fork(self) -> None:
         """In a forked child, drop the parent's judging process, and replace the lock, which may still be held."""
         self._lock = threading.Lock()
-        if self._client is not None:
-            self._client.forget()
-            self._client = None
+        self._client = None
 
 
 def _split_flags(flags: str | Sequence[str] | None) -> tuple[str, ...] | None:

@@ -1,6 +1,5 @@
 """The caller's side of a judging process (`halo_forge.judge.process`).
 
-One thread sends answers and another receives verdicts, so a caller never blocks on the process, even if it hangs.
 If the process exits, pending answers get no verdict. `Judge` then starts a new process for the next answer.
 """
 
@@ -8,21 +7,16 @@ from __future__ import annotations
 
 import itertools
 import os
-import queue
-import subprocess
-import threading
 from concurrent.futures import Future
-from contextlib import suppress
 from functools import partial
 from multiprocessing.connection import wait
 
-from halo_forge._util.remote import start_connected
+from halo_forge._util.remote import ChildConnection, start_connected
 from halo_forge.errors import HaloForgeError, JudgeError, UserError, require_linux
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 
 IDLE_S = 300.0  # the process exits after this long without an answer to judge
-_END_TIMEOUT_S = 10.0  # how long `close` waits for the process before killing it
 _GRACE_S = 2  # time for the process to close its sandbox after the caller has exited
 
 
@@ -37,8 +31,10 @@ def no_verdict(problem_id: str, why: str) -> Verdict:
     return Verdict(problem_id, index=0, outcome=Outcome.JUDGE_ERROR, compiled=None, detail=why)
 
 
-class JudgingClient:
+class JudgingClient(ChildConnection):
     """A judging process, and the answers that it has not judged yet."""
+
+    _closed_message = "the judge was closed"
 
     def __init__(self, workers: int | None, config: JudgeConfig, working_languages: set[Language]) -> None:
         """Start the process. Raises `OSError` if that fails.
@@ -51,80 +47,47 @@ class JudgingClient:
         from halo_forge.sandbox.zygote.syscalls import pidfd_open  # the only part of the sandbox that a caller imports
 
         self._working_languages = working_languages
-        self._lock = threading.Lock()
         self._pending: dict[int, tuple[Future[Verdict], Problem]] = {}  # by answer number
         self._answer_numbers = itertools.count()
-        self._usable = True
-        self._error: HaloForgeError | None = None  # why the process ended, if that is known
-        self._outbox: queue.SimpleQueue[object] = queue.SimpleQueue()  # `None` tells the process to exit
-        self._child, self._connection = start_connected("halo_forge.judge.process", grace_s=_GRACE_S)
-        self._process = self._child.process
-        self._pidfd = pidfd_open(self._process.pid)
-        self._outbox.put((workers, config))
-        self._sender = threading.Thread(target=self._send_all, name="halo-forge-answers", daemon=True)
-        self._receiver = threading.Thread(target=self._receive_all, name="halo-forge-verdicts", daemon=True)
-        self._sender.start()
-        self._receiver.start()
+        child, connection = start_connected("halo_forge.judge.process", grace_s=_GRACE_S)
+        self._pidfd = pidfd_open(child.process.pid)
+        super().__init__(child, connection)
+        self._outgoing.put((workers, config))
 
     def submit(self, problem: Problem, sample: Sample) -> Future[Verdict] | None:
         """Send an answer to the process, and return the future of its verdict; ``None`` if the process has ended."""
         future: Future[Verdict] = Future()
         with self._lock:
-            if not self._usable:
+            if not self.is_alive:
                 return None
             number = next(self._answer_numbers)
             self._pending[number] = future, problem
-            self._outbox.put((number, problem, sample))
+            self._outgoing.put((number, problem, sample))
         future.add_done_callback(partial(self._stop_cancelled, number))
         return future
-
-    def close(self) -> None:
-        """Stop the process, and wait until it has exited. Pending answers get no verdict."""
-        self._error = self._error or JudgeError("the judge was closed")
-        self._outbox.put(None)
-        try:
-            self._process.wait(_END_TIMEOUT_S)
-        except subprocess.TimeoutExpired:
-            self._child.kill()  # the sandbox's guard process kills any remaining descendants
-        # A future's callback may call this from the receiver thread.
-        if threading.current_thread() is not self._receiver:
-            self._receiver.join()
-
-    def forget(self) -> None:
-        """In a fork of the caller, drop the handles to the process without stopping it. The parent still owns it."""
-        self._child.forget()
-        self._connection.close()
 
     def _stop_cancelled(self, number: int, future: Future[Verdict]) -> None:
         if future.cancelled() and self._pop_pending(number) is not None:
             future.set_running_or_notify_cancel()  # wakes the threads that wait for this future
-            self._outbox.put((number, None, None))  # tells the process to stop this answer
+            self._outgoing.put((number, None, None))  # tells the process to stop this answer
 
     def _pop_pending(self, number: int) -> tuple[Future[Verdict], Problem] | None:
         """Remove and return a pending answer. The thread that gets it has to complete its future."""
         with self._lock:
             return self._pending.pop(number, None)
 
-    def _send_all(self) -> None:
-        with suppress(OSError):  # the process has ended, which the receiver notices too
-            while (message := self._outbox.get()) is not None:
-                self._connection.send(message)
-            self._connection.send(None)
-
     def _receive_all(self) -> None:
         while self._receive():
             pass
         with self._lock:
-            self._usable = False
-        status = self._process.wait()
-        self._child.close()
+            self.is_alive = False  # at once, so that the next answer starts a new process
+        os.close(self._pidfd)
+
+    def _fail_pending(self) -> None:
+        status = self._child.process.returncode
         error = self._error or JudgeError(f"the judging process has ended, and not by itself (exit status {status})")
         for number in tuple(self._pending):
             self._complete(number, error)
-        self._outbox.put(None)
-        self._sender.join()  # the sender must not use the descriptor after its number is reused
-        self._connection.close()
-        os.close(self._pidfd)
 
     def _receive(self) -> bool:
         """Wait for one message. Returns whether there may be more."""
@@ -147,8 +110,8 @@ class JudgingClient:
     def _end_if_idle(self) -> None:
         with self._lock:
             if not self._pending:
-                self._usable = False
-                self._outbox.put(None)
+                self.is_alive = False
+                self._outgoing.put(None)
 
     def _complete(self, number: int, result: Verdict | HaloForgeError) -> None:
         entry = self._pop_pending(number)
