@@ -18,6 +18,7 @@ class Task(Protocol):
     """Lets an agent work on problems of one kind, and judges their answers. Safe to use from several threads at once.
 
     Each method raises `JudgeError` if the machine or the problem is at fault, and never because of what an agent did.
+    `open` may also raise `SandboxError`.
     """
 
     def check(self, problem: Problem) -> None:

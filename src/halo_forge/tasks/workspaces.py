@@ -5,13 +5,12 @@ The task chooses the files; nothing here knows which ones are hidden.
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.errors import JudgeError, SandboxError
+from halo_forge.errors import JudgeError
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import File, Workspace
 from halo_forge.sandbox.workspace.shell import PROGRAMS
@@ -72,20 +71,19 @@ def open_tree(
     context: JudgeContext, problem: Problem, tree: Tree, path: str, environment: CommandEnvironment
 ) -> Workspace:
     """A workspace at `path` with the files of `tree`, as a git repository with one commit."""
-    with sandbox_failures():
-        workspace = Workspace(
-            {name: File(content, name in tree.executable) for name, content in tree.files.items()},
-            path=path,
-            env=environment.env,
-            secrets=environment.secrets,
-            read_only=existing_paths(environment.read_only),
-            hidden=environment.hidden,
-            programs=environment.programs,
-            sandbox=context.sandbox,
-            memory_mb=max(_MIN_MEMORY_MB, problem.limits.apply(context.limits).memory_mb),
-            disk_mb=_DISK_MB,
-            processes=max(_MIN_PROCESSES, problem.limits.processes or 0),
-        )
+    workspace = Workspace(
+        {name: File(content, name in tree.executable) for name, content in tree.files.items()},
+        path=path,
+        env=environment.env,
+        secrets=environment.secrets,
+        read_only=existing_paths(environment.read_only),
+        hidden=environment.hidden,
+        programs=environment.programs,
+        sandbox=context.sandbox,
+        memory_mb=max(_MIN_MEMORY_MB, problem.limits.apply(context.limits).memory_mb),
+        disk_mb=_DISK_MB,
+        processes=max(_MIN_PROCESSES, problem.limits.processes or 0),
+    )
     first_commit = shell_script(__package__, "workspaces.sh")
     run_set_up(workspace, first_commit, "git could not be set up in the workspace")
     if environment.linking:
@@ -112,12 +110,3 @@ def run_set_up(workspace: Workspace, script: str, error_prefix: str) -> None:
 def existing_paths(paths: Sequence[Path]) -> list[Path]:
     """The paths that exist or are symlinks, and can therefore be mounted."""
     return [path for path in paths if path.is_symlink() or path.exists()]
-
-
-@contextlib.contextmanager
-def sandbox_failures() -> Iterator[None]:
-    """Convert `SandboxError` to `JudgeError`, so that a workspace that can't be opened fails only its episode."""
-    try:
-        yield
-    except SandboxError as error:
-        raise JudgeError(str(error)) from error

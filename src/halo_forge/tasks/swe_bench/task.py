@@ -15,7 +15,7 @@ from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE
 from halo_forge.tasks.swe_bench.script import TREE
 from halo_forge.tasks.swe_bench.set_up import missing_downloads, prepare_instances
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
-from halo_forge.tasks.workspaces import existing_paths, run_set_up, sandbox_failures
+from halo_forge.tasks.workspaces import existing_paths, run_set_up
 from halo_forge.types import Answer, Problem, Sample, Verdict
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download
@@ -39,19 +39,18 @@ class InstanceTask(NeedsSetUp):
         if tools.environment is None:
             env["PYTHONPATH"] = f"{TREE}:{TREE}/src"
         archives = prepared.archives(with_bytecode=False)  # missing .pyc files would reveal what the gold patch changes
-        with sandbox_failures():
-            workspace = Workspace(
-                {f"{WORKDIR}/{name}": content for name, content in archives.items()},
-                archive=checkout.FILES,
-                path=TREE,
-                env=env,
-                read_only=existing_paths(tools.read_only),
-                hidden=tools.hidden,
-                sandbox=self._context.sandbox,
-                memory_mb=checkout.LIMITS.memory_mb,
-                disk_mb=checkout.LIMITS.tmp_mb,
-                processes=checkout.LIMITS.processes,
-            )
+        workspace = Workspace(
+            {f"{WORKDIR}/{name}": content for name, content in archives.items()},
+            archive=checkout.FILES,
+            path=TREE,
+            env=env,
+            read_only=existing_paths(tools.read_only),
+            hidden=tools.hidden,
+            sandbox=self._context.sandbox,
+            memory_mb=checkout.LIMITS.memory_mb,
+            disk_mb=checkout.LIMITS.tmp_mb,
+            processes=checkout.LIMITS.processes,
+        )
         set_up = shell_script(__package__, checkout.UNPACK, "task.sh")
         run_set_up(workspace, set_up, "the tree could not be made")
         return workspace
