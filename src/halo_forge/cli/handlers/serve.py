@@ -68,8 +68,8 @@ def run_server(options: ServeOptions) -> int:
         )
         app = server.app()
         host, port = listener.getsockname()[:2]
-        if programs.notice is not None:
-            note(f"note: {programs.notice}")
+        if (notice := programs.judge.sandbox.notice) is not None:
+            note(f"note: {notice}")
         if sessions is not None and options.nemo_gym is not None:
             _write_nemo_gym(Path(options.nemo_gym), sessions, host, port)
         note(f"listening on {_url(host, port)}; Ctrl-C stops it")

@@ -340,11 +340,11 @@ class JudgeServer:
         languages = ToolsRequest.model_validate(_parse_json_object(body)).languages
         # Report only the dependencies that are already installed. A request must never trigger an installation.
         tools = await self.programs.tools(languages) | installed()
-        installation = Installation(installed_version(), tools, self.programs.packages)
+        installation = Installation(installed_version(), tools, self.programs.judge.packages)
         return {
             "workers": self.workers,
             "installation": asdict(installation),
-            "sandbox": self.programs.tier,
+            "sandbox": self.programs.judge.sandbox.tier,
             "compile_flags": self.programs.config.compile_flags,
             "settings": self.programs.config.changed(),
         }

@@ -82,12 +82,10 @@ class ProgramRunner:
     def __init__(self, config: JudgeConfig, workers: int) -> None:
         """Start the sandbox and test Python in it. Raises `UserError` if either does not work on this machine."""
         self._cancel = ThreadCancel()
-        self._judge = open_judge(config, self._cancel)
-        self._context, self._verifier = self._judge.context, self._judge.verifier
-        self._python = self._context.interpreter
-        self.tier, self.notice = self._judge.sandbox.tier, self._judge.sandbox.notice
         self.config = config
-        self.packages = self._judge.packages
+        self.judge = open_judge(config, self._cancel)
+        self._context = self.judge.context
+        self._python = self._context.interpreter
         self._threads = ThreadPoolExecutor(workers, "halo-forge-programs")
         self._builds: OrderedDict[ProgramToRun, BuildResult] = OrderedDict()
         # One lock per program that is being built; it is dropped when nobody uses it.
@@ -100,7 +98,7 @@ class ProgramRunner:
 
     async def tools(self, languages: frozenset[Language]) -> dict[str, str]:
         """Test the toolchains of `languages` and return their versions. Raises `ToolchainError` if one is broken."""
-        return dict(await self._in_thread(lambda: self._verifier.prepare(languages)))
+        return dict(await self._in_thread(lambda: self.judge.verifier.prepare(languages)))
 
     async def build(self, program: ProgramToRun) -> BuildResult:
         """Compile a program once. Raises `UserError` if the compiler is missing, and `JudgeError` if it can't run."""
@@ -124,7 +122,7 @@ class ProgramRunner:
     def close(self) -> None:
         """Stop all processes. Call this only when no program is running any more."""
         self._threads.shutdown(cancel_futures=True)
-        self._judge.close()
+        self.judge.close()
 
     async def _in_thread(self, work: Callable[[], T]) -> T:
         stop = threading.Event()
@@ -150,7 +148,7 @@ class ProgramRunner:
 
     def _build_with_toolchain(self, program: ProgramToRun, problem: Problem) -> BuildResult:
         """Build a program in any language but Python, with the toolchain of that language's verifier."""
-        auto_verifier = self._judge.tasks.programs
+        auto_verifier = self.judge.tasks.programs
         assert isinstance(auto_verifier, AutoVerifier)
         verifier = auto_verifier.by_language[program.language]
         assert isinstance(verifier, CompiledVerifier)
@@ -178,7 +176,7 @@ class ProgramRunner:
         """Test a language's toolchain once. A disconnect does not cancel this, because other clients need it too."""
         previous_event = self._cancel.use(None)
         try:
-            self._judge.prepare_once(language)
+            self.judge.prepare_once(language)
         finally:
             self._cancel.use(previous_event)
 
