@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -23,7 +24,7 @@ from halo_forge import Judge
 from halo_forge.errors import SandboxError, ToolchainError, UserError
 from halo_forge.judge import client as judging_client
 from halo_forge.sandbox import proc
-from halo_forge.types import Outcome, Verdict
+from halo_forge.types import Language, Outcome, Problem, Verdict
 from support.cgroups import limited_group
 from support.environments import make_environment
 from support.machine import require_sandbox
@@ -99,6 +100,20 @@ def test_a_mistake_in_a_problem_is_an_error_that_says_which_one(fields: dict[str
 def test_an_answer_that_is_no_text_is_refused(judge: Judge) -> None:
     with pytest.raises(UserError, match="has to be a string, not NoneType"):
         judge(None, **TESTS)  # type: ignore[arg-type]
+
+
+def test_an_answer_may_be_of_a_subclass_of_str(judge: Judge) -> None:
+    class Completion(str):
+        pass
+
+    assert judge(Completion(RIGHT), **TESTS).score == 1.0
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")  # the sender's traceback
+def test_a_problem_that_cannot_be_sent_gets_no_verdict(judge: Judge) -> None:
+    problem = Problem("add", "", Language.PYTHON, metadata={"lock": threading.Lock()})  # type: ignore[dict-item]
+    assert scores(judge.batch([RIGHT], [problem])) == [None]
+    assert judge(RIGHT, **TESTS).score == 1.0
 
 
 def test_the_examples_of_the_manual_work() -> None:

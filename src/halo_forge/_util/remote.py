@@ -93,9 +93,11 @@ class ChildConnection(ABC):
 
     def _send_all(self) -> None:
         with suppress(OSError):  # the child has ended, which the receiver notices too
-            while (message := self._outgoing.get()) is not None:
-                self._connection.send(message)
-            self._connection.send(None)
+            try:
+                while (message := self._outgoing.get()) is not None:
+                    self._connection.send(message)
+            finally:  # also if a message can't be pickled, or its caller would wait for ever
+                self._connection.send(None)
 
     def _receive_and_clean_up(self) -> None:
         self._receive_all()

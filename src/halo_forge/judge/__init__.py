@@ -186,7 +186,8 @@ class Judge:
     def _submit(self, answer: str, problem: Problem) -> Future[Verdict]:
         if not isinstance(answer, str):
             raise UserError(f"an answer has to be a string, not {type(answer).__name__}")
-        return self.submit_sample(problem, Sample(problem.id, index=0, text=answer))
+        text = str(answer)  # the judging process may be unable to import a subclass
+        return self.submit_sample(problem, Sample(problem.id, index=0, text=text))
 
     def close(self) -> None:
         """Stop all processes. Pending answers get no verdict, and new ones are refused."""
