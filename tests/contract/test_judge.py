@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -23,7 +24,7 @@ from halo_forge import Judge
 from halo_forge.errors import SandboxError, ToolchainError, UserError
 from halo_forge.judge import client as judging_client
 from halo_forge.sandbox import proc
-from halo_forge.types import Outcome, Verdict
+from halo_forge.types import Language, Outcome, Problem, Verdict
 from support.cgroups import limited_group
 from support.environments import make_environment
 from support.machine import require_sandbox
@@ -52,7 +53,7 @@ def scores(verdicts: list[Verdict]) -> list[float | None]:
 def process_of(judge: Judge) -> int:
     """The process id of its judging process."""
     assert judge._client is not None
-    return judge._client._process.pid
+    return judge._client._child.process.pid
 
 
 def until(condition: Callable[[], object]) -> None:
@@ -99,6 +100,20 @@ def test_a_mistake_in_a_problem_is_an_error_that_says_which_one(fields: dict[str
 def test_an_answer_that_is_no_text_is_refused(judge: Judge) -> None:
     with pytest.raises(UserError, match="has to be a string, not NoneType"):
         judge(None, **TESTS)  # type: ignore[arg-type]
+
+
+def test_an_answer_may_be_of_a_subclass_of_str(judge: Judge) -> None:
+    class Completion(str):
+        pass
+
+    assert judge(Completion(RIGHT), **TESTS).score == 1.0
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")  # the sender's traceback
+def test_a_problem_that_cannot_be_sent_gets_no_verdict(judge: Judge) -> None:
+    problem = Problem("add", "", Language.PYTHON, metadata={"lock": threading.Lock()})  # type: ignore[dict-item]
+    assert scores(judge.batch([RIGHT], [problem])) == [None]
+    assert judge(RIGHT, **TESTS).score == 1.0
 
 
 def test_the_examples_of_the_manual_work() -> None:
@@ -271,7 +286,7 @@ def test_background_processes_of_other_code_are_left_alone() -> None:
     script = """
 subprocess.run(["sh", "-c", "(sleep 0.1 &)"], check=True)
 time.sleep(0.3)
-own = (judge._client._process.pid, judge._client._child._watchdog.pid)
+own = (judge._client._child.process.pid, judge._client._child._watchdog.pid)
 print([pid for pid in proc.children(__import__("os").getpid()) if pid not in own])
 """
     with start_caller(script) as caller:
@@ -282,7 +297,7 @@ def test_nothing_is_left_of_a_killed_caller() -> None:
     script = f"""
 judge.submit({SLEEPS!r}, **{TESTS!r})
 time.sleep(0.3)
-print(*proc.tree(judge._client._process.pid), flush=True)
+print(*proc.tree(judge._client._child.process.pid), flush=True)
 time.sleep(1000)
 """
     with start_caller(script) as caller:
@@ -303,7 +318,7 @@ def test_full_memory_costs_no_right_answer_its_reward(small_memory: Path) -> Non
     script = f"""
 from pathlib import Path
 
-for pid in proc.tree(judge._client._process.pid):  # the kernel kills these first
+for pid in proc.tree(judge._client._child.process.pid):  # the kernel kills these first
     Path(f"/proc/{{pid}}/oom_score_adj").write_text("1000")
 greedy = subprocess.Popen([sys.executable, "-c", "held = [bytes(2**20) + b'x' * 2**20 for _ in range(1000)]"])
 scores = set()
