@@ -36,44 +36,40 @@ The model gives single answers, as on HumanEval, or works as an agent in a shell
 repository. Start with benchmark run.
 """
 
-# The commands by group and name. Each refers to its help and options in `commands`, and to its function in `handlers`.
+# The commands by group and name. Each refers to its options in `commands`, and to its function in `handlers`.
 _COMMANDS = {
     "benchmark": {
-        "run": Command("benchmark.RUN_HELP", "benchmark.RunOptions", "benchmark:run_benchmark"),
-        "score": Command("benchmark.SCORE_HELP", "benchmark.ScoreOptions", "benchmark:score_samples"),
-        "suite": Command("benchmark.SUITE_HELP", "benchmark.SuiteOptions", "suite:measure_suite"),
-        "checkpoints": Command("benchmark.CHECKPOINTS_HELP", "benchmark.CheckpointsOptions", "suite:measure_folder"),
-        "full": Command("training.FULL_HELP", "training.FullOptions", "training:run_raft"),
-        "merge": Command("benchmark.MERGE_HELP", "benchmark.MergeOptions", "benchmark:merge_results"),
-        "compare": Command(
-            "benchmark.COMPARE_HELP", "benchmark.CompareOptions", "compare:compare_results", needs_linux=False
-        ),
-        "decide": Command("decide.DECIDE_HELP", "decide.DecideOptions", "decide:decide_between"),
-        "report": Command(
-            "benchmark.REPORT_HELP", "benchmark.ReportOptions", "report:report_results", needs_linux=False
-        ),
+        "run": Command("benchmark.RunOptions", "benchmark:run_benchmark"),
+        "score": Command("benchmark.ScoreOptions", "benchmark:score_samples"),
+        "suite": Command("benchmark.SuiteOptions", "suite:measure_suite"),
+        "checkpoints": Command("benchmark.CheckpointsOptions", "suite:measure_folder"),
+        "full": Command("training.FullOptions", "training:run_raft"),
+        "merge": Command("benchmark.MergeOptions", "benchmark:merge_results"),
+        "compare": Command("benchmark.CompareOptions", "compare:compare_results", needs_linux=False),
+        "decide": Command("decide.DecideOptions", "decide:decide_between"),
+        "report": Command("benchmark.ReportOptions", "report:report_results", needs_linux=False),
     },
-    "sft": {"train": Command("training.SFT_HELP", "training.SftOptions", "training:run_sft")},
-    "raft": {"train": Command("training.RAFT_HELP", "training.RaftOptions", "training:run_raft")},
+    "sft": {"train": Command("training.SftOptions", "training:run_sft")},
+    "raft": {"train": Command("training.RaftOptions", "training:run_raft")},
     "data": {
-        "list": Command("tools.LIST_HELP", None, "data_list:list_sets", needs_linux=False),
-        "show": Command("tools.SHOW_HELP", "tools.ShowOptions", "data_list:show", needs_linux=False),
-        "prepare": Command("tools.PREPARE_HELP", "tools.PrepareOptions", "data_prepare:prepare_set"),
-        "check": Command("tools.CHECK_HELP", "tools.CheckOptions", "data_check:check_set"),
-        "from-repo": Command("from_repo.HELP", "from_repo.FromRepoOptions", "data_from_repo:from_repo"),
-        "export": Command("export.DATA_HELP", "export.DataExportOptions", "data_export:run_export"),
+        "list": Command("tools.ListOptions", "data_list:list_sets", needs_linux=False),
+        "show": Command("tools.ShowOptions", "data_list:show", needs_linux=False),
+        "prepare": Command("tools.PrepareOptions", "data_prepare:prepare_set"),
+        "check": Command("tools.CheckOptions", "data_check:check_set"),
+        "from-repo": Command("from_repo.FromRepoOptions", "data_from_repo:from_repo"),
+        "export": Command("export.DataExportOptions", "data_export:run_export"),
     },
     "models": {
-        "list": Command("tools.MODELS_HELP", None, "models:list_models", needs_linux=False),
-        "pull": Command("tools.PULL_HELP", "tools.PullOptions", "models:pull", needs_linux=False),
-        "export": Command("export.MODEL_HELP", "export.ModelExportOptions", "models_export:run_export"),
+        "list": Command("tools.ModelsOptions", "models:list_models", needs_linux=False),
+        "pull": Command("tools.PullOptions", "models:pull", needs_linux=False),
+        "export": Command("export.ModelExportOptions", "models_export:run_export"),
     },
-    "verifiers": {"list": Command("tools.VERIFIERS_HELP", None, "doctor:list_verifiers")},
+    "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers")},
     "halo-forge": {
-        "view": Command("view.HELP", "view.ViewOptions", "view:run_view", needs_linux=False),
-        "serve": Command("serve.HELP", "serve.ServeOptions", "serve:run_server"),
-        "cache": Command("tools.CACHE_HELP", "tools.CacheOptions", "cache:run_cache"),
-        "doctor": Command("tools.DOCTOR_HELP", "tools.DoctorOptions", "doctor:run_doctor"),
+        "view": Command("view.ViewOptions", "view:run_view", needs_linux=False),
+        "serve": Command("serve.ServeOptions", "serve:run_server"),
+        "cache": Command("tools.CacheOptions", "cache:run_cache"),
+        "doctor": Command("tools.DoctorOptions", "doctor:run_doctor"),
     },
 }
 _GROUP_HELP = {

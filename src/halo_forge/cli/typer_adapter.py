@@ -29,7 +29,7 @@ _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")  # [default: (th
 class Options:
     """The options of a command, or a group of them, as the user gave them. ``None`` stands for the default.
 
-    Every subclass is a frozen dataclass with keyword-only fields.
+    Every subclass is a frozen dataclass with keyword-only fields. The docstring of a command's class is its help.
 
     Attributes:
         HEADING: a group's title in the help.
@@ -60,14 +60,12 @@ class Command(NamedTuple):
     """References to the parts of a command. They are strings, so that only the command in use is imported.
 
     Attributes:
-        help_text: ``MODULE.NAME`` of a string in `halo_forge.cli.commands`.
-        options: ``MODULE.NAME`` of an `Options` class in the same package; ``None`` if the command has no options.
+        options: ``MODULE.NAME`` of an `Options` class in `halo_forge.cli.commands`.
         handler: ``MODULE:FUNCTION`` in `halo_forge.cli.handlers`. It takes the options, and may return an exit status.
         needs_linux: whether the command runs programs, or stores a run.
     """
 
-    help_text: str
-    options: str | None
+    options: str
     handler: str
     needs_linux: bool = True
 
@@ -85,7 +83,7 @@ class LazyCommands(UserDict[str, Any]):
 
 
 def _build_command(name: str, command: Command) -> Any:
-    options = Options if command.options is None else resolve_name(f"halo_forge.cli.commands.{command.options}")
+    options = resolve_name(f"halo_forge.cli.commands.{command.options}")
 
     def callback(**values: Any) -> None:
         if command.needs_linux:
@@ -111,9 +109,8 @@ def _build_command(name: str, command: Command) -> Any:
     ]
     callback.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     callback.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
-    help_text = resolve_name(f"halo_forge.cli.commands.{command.help_text}")
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
-    app.command(name, help=help_text, cls=CommandWithHeadings)(callback)
+    app.command(name, help=options.__doc__, cls=CommandWithHeadings)(callback)
     return typer.main.get_command(app)
 
 

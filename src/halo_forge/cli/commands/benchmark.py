@@ -18,7 +18,7 @@ FIRST_RUN = """\
       --limit 8 --samples 2 --max-tokens 96
 """
 
-RUN_HELP = f"""\
+_RUN_HELP = f"""\
 Measure a model: sample programs, judge them, report pass@k.
 
 The programs are compiled and run in a sandbox. With --agent, and on SWE-bench, the model works in a shell.
@@ -47,7 +47,7 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 
 
 class RunOptions(AllGroups):
-    """The options of ``benchmark run``."""
+    __doc__ = _RUN_HELP  # a docstring cannot include `FIRST_RUN`
 
     COMMON = (
         "model",
@@ -68,28 +68,24 @@ class RunOptions(AllGroups):
     dry_run: options.DryRun = False
 
 
-SUITE_HELP = """\
-Measure several models on several benchmarks.
-
-The file has the options of benchmark run as its keys: shared ones at the top, and further ones for each model and
-benchmark (docs/reference/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run, and
-one that fails does not stop the others. The results are shown as one table.
-
-\b
-Example:
-  samples = 5
-  models = ["model-Q8_0.gguf", "model-Q4_K_M.gguf"]
-  benchmarks = ["humaneval", {prompts = "composed", limit = 100}]
-
-Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
-
-Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3 a run failed or could not be judged,
-130 stopped.
-"""
-
-
 class SuiteOptions(Options):
-    """The options of ``benchmark suite``."""
+    """Measure several models on several benchmarks.
+
+    The file has the options of benchmark run as its keys: shared ones at the top, and further ones for each model and
+    benchmark (docs/reference/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run,
+    and one that fails does not stop the others. The results are shown as one table.
+
+    \b
+    Example:
+      samples = 5
+      models = ["model-Q8_0.gguf", "model-Q4_K_M.gguf"]
+      benchmarks = ["humaneval", {prompts = "composed", limit = 100}]
+
+    Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
+
+    Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3 a run failed or could not be
+    judged, 130 stopped.
+    """
 
     file: Annotated[str, options.path_argument(metavar="FILE", help="The suite, in TOML.")]
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
@@ -101,22 +97,18 @@ class SuiteOptions(Options):
     verbose: options.Verbose = False
 
 
-CHECKPOINTS_HELP = """\
-Measure a trainer's checkpoints and their base model.
-
-Each checkpoint-N in the folder is an ordinary run, and the results are compared in the order of their steps.
-
-\b
-Example:
-  halo-forge benchmark checkpoints out/ -p humaneval --greedy --html curve.html
-
-Run the same command again to measure the new checkpoints. One that is still being written is skipped. The exit statuses
-are those of benchmark suite.
-"""
-
-
 class CheckpointsOptions(AllGroups):
-    """The options of ``benchmark checkpoints``."""
+    """Measure a trainer's checkpoints and their base model.
+
+    Each checkpoint-N in the folder is an ordinary run, and the results are compared in the order of their steps.
+
+    \b
+    Example:
+      halo-forge benchmark checkpoints out/ -p humaneval --greedy --html curve.html
+
+    Run the same command again to measure the new checkpoints. One that is still being written is skipped. The exit
+    statuses are those of benchmark suite.
+    """
 
     COMMON = ("prompts", "base", "samples", "greedy", "limit", "max_tokens", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {
@@ -131,28 +123,24 @@ class CheckpointsOptions(AllGroups):
     dry_run: options.DryRun = False
 
 
-SCORE_HELP = """\
-Judge samples that exist already.
-
-A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is appended
-to the problem's prompt, or a solution, which is a whole program. Samples that EvalPlus, MultiPL-E, LiveCodeBench and
-bigcode-evaluation-harness write are read too (docs/reference/formats.md), and so are SWE-bench's predictions, with
-instance_id and model_patch.
-
-\b
-Examples:
-  halo-forge benchmark score samples.jsonl --prompts humaneval
-  halo-forge benchmark score samples.jsonl.gz --prompts test.jsonl --k 1,10
-  halo-forge benchmark score generations.json -p humaneval --results-jsonl
-  halo-forge benchmark score preds.json --prompts swe-bench-verified
-
-Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
-130 stopped.
-"""
-
-
 class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
-    """The options of ``benchmark score``."""
+    """Judge samples that exist already.
+
+    A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is
+    appended to the problem's prompt, or a solution, which is a whole program. Samples that EvalPlus, MultiPL-E,
+    LiveCodeBench and bigcode-evaluation-harness write are read too (docs/reference/formats.md), and so are SWE-bench's
+    predictions, with instance_id and model_patch.
+
+    \b
+    Examples:
+      halo-forge benchmark score samples.jsonl --prompts humaneval
+      halo-forge benchmark score samples.jsonl.gz --prompts test.jsonl --k 1,10
+      halo-forge benchmark score generations.json -p humaneval --results-jsonl
+      halo-forge benchmark score preds.json --prompts swe-bench-verified
+
+    Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
+    130 stopped.
+    """
 
     COMMON = ("prompts", "protocol", "k", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {
@@ -168,21 +156,17 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     )
 
 
-MERGE_HELP = """\
-Join the results of all shards into one.
-
-Shards are runs with --shard 1/N to N/N, on any machines. The result is the one that a single run would have given. Copy
-each result with the files beside it. What an earlier merge wrote is kept aside.
-
-\b
-Examples:
-  halo-forge benchmark run -m org/model -p humaneval --shard 3/10
-  halo-forge benchmark merge results/model-humaneval-*-of-10.json -o all.json
-"""
-
-
 class MergeOptions(Options):
-    """The options of ``benchmark merge``."""
+    """Join the results of all shards into one.
+
+    Shards are runs with --shard 1/N to N/N, on any machines. The result is the one that a single run would have given.
+    Copy each result with the files beside it. What an earlier merge wrote is kept aside.
+
+    \b
+    Examples:
+      halo-forge benchmark run -m org/model -p humaneval --shard 3/10
+      halo-forge benchmark merge results/model-humaneval-*-of-10.json -o all.json
+    """
 
     results: options.Results
     prompts: Annotated[
@@ -196,24 +180,6 @@ class MergeOptions(Options):
     html: options.Html = None
 
 
-COMPARE_HELP = """\
-Compare results: which is better, and is the gap real?
-
-The first result is the baseline. Results are files that benchmark run and score wrote, folders of them, or human-eval's
-NAME_results.jsonl. Results on the same problems have to be judged in the same way; otherwise they are refused, with the
-reason. Results on several benchmarks give one table, models by benchmarks.
-
-Exit status with --require: 0 it is shown, 1 the opposite is shown, 4 the data cannot tell.
-
-\b
-Examples:
-  halo-forge benchmark compare results/base.json results/tuned.json
-  halo-forge benchmark compare results/ --baseline results/sft.json --k 1,10
-  halo-forge benchmark compare results/*.json --format latex
-  halo-forge benchmark compare a.json b.json --require no-worse --margin 3
-"""
-
-
 class OutputFormat(StrEnum):
     TABLE = "table"
     JSON = "json"
@@ -223,7 +189,21 @@ class OutputFormat(StrEnum):
 
 
 class CompareOptions(Options):
-    """The options of ``benchmark compare``."""
+    """Compare results: which is better, and is the gap real?
+
+    The first result is the baseline. Results are files that benchmark run and score wrote, folders of them, or
+    human-eval's NAME_results.jsonl. Results on the same problems have to be judged in the same way; otherwise they are
+    refused, with the reason. Results on several benchmarks give one table, models by benchmarks.
+
+    Exit status with --require: 0 it is shown, 1 the opposite is shown, 4 the data cannot tell.
+
+    \b
+    Examples:
+      halo-forge benchmark compare results/base.json results/tuned.json
+      halo-forge benchmark compare results/ --baseline results/sft.json --k 1,10
+      halo-forge benchmark compare results/*.json --format latex
+      halo-forge benchmark compare a.json b.json --require no-worse --margin 3
+    """
 
     results: options.Results
     k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k. The first one decides.")] = "1"
@@ -244,31 +224,27 @@ class CompareOptions(Options):
     verbose: options.Verbose = False
 
 
-REPORT_HELP = """\
-Show a result, also while its run is running or stopped.
-
-Without options it prints the result, and lists the failed problems and the episodes that are being played. --show
-prints the samples or episodes of one problem.
-
---html writes one file, which needs no network and shows several results side by side: pass@k with intervals,
-outcomes, categories, tokens and time, and every sample with its prompt, its code, what the compiler said, and how the
-output differs from what was expected. Samples are read from the files beside a result.
-
-For a run of benchmark full, --html shows the cycles, the test before and after, and the loss.
-
-\b
-Examples:
-  halo-forge benchmark report results/demo.json
-  halo-forge benchmark report results/demo.json --show HumanEval/3
-  halo-forge benchmark report results/demo.json --html report.html
-  halo-forge benchmark report results/full-smollm2-135m-demo --html r.html
-  halo-forge benchmark report results/base.json results/rl.json --html r.html
-  halo-forge benchmark report results/*.json --figures figures/
-"""
-
-
 class ReportOptions(Options):
-    """The options of ``benchmark report``."""
+    """Show a result, also while its run is running or stopped.
+
+    Without options it prints the result, and lists the failed problems and the episodes that are being played. --show
+    prints the samples or episodes of one problem.
+
+    --html writes one file, which needs no network and shows several results side by side: pass@k with intervals,
+    outcomes, categories, tokens and time, and every sample with its prompt, its code, what the compiler said, and how
+    the output differs from what was expected. Samples are read from the files beside a result.
+
+    For a run of benchmark full, --html shows the cycles, the test before and after, and the loss.
+
+    \b
+    Examples:
+      halo-forge benchmark report results/demo.json
+      halo-forge benchmark report results/demo.json --show HumanEval/3
+      halo-forge benchmark report results/demo.json --html report.html
+      halo-forge benchmark report results/full-smollm2-135m-demo --html r.html
+      halo-forge benchmark report results/base.json results/rl.json --html r.html
+      halo-forge benchmark report results/*.json --figures figures/
+    """
 
     results: options.Results
     show: Annotated[

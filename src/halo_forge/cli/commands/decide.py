@@ -10,27 +10,24 @@ import typer
 from halo_forge.cli import options
 from halo_forge.cli.options import AllGroups
 
-DECIDE_HELP = """\
-Sample two models only until their difference is settled.
 
-The first model is the baseline. The second ends as better, worse, within the margin, or undecided. Problems come in a
-random order and then get more samples, with planned interim analyses that together err in at most 5% of the runs.
+class DecideOptions(AllGroups):  # they apply to both models
+    """Sample two models only until their difference is settled.
 
-\b
-Examples:
-  halo-forge benchmark decide -m q8.gguf -m q4.gguf -p humaneval --margin 3
-  halo-forge benchmark decide -m results/base.json -m new.gguf -p test.jsonl \\
-      --require no-worse --margin 3
+    The first model is the baseline. The second ends as better, worse, within the margin, or undecided. Problems come in
+    a random order and then get more samples, with planned interim analyses that together err in at most 5% of the runs.
 
-Run the same command again to resume.
+    \b
+    Examples:
+      halo-forge benchmark decide -m q8.gguf -m q4.gguf -p humaneval --margin 3
+      halo-forge benchmark decide -m results/base.json -m new.gguf -p test.jsonl \\
+          --require no-worse --margin 3
 
-Exit status: 0 settled, 4 not settled; with --require 0 shown, 1 the opposite is shown, 4 neither. 2 a mistake in the
-command or its files, 3 samples are missing, 130 stopped.
-"""
+    Run the same command again to resume.
 
-
-class DecideOptions(AllGroups):
-    """The options of ``benchmark decide``. They apply to both models."""
+    Exit status: 0 settled, 4 not settled; with --require 0 shown, 1 the opposite is shown, 4 neither. 2 a mistake in
+    the command or its files, 3 samples are missing, 130 stopped.
+    """
 
     COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {

@@ -9,24 +9,23 @@ from typer import Option
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
 
-DATA_HELP = """\
-Write verified answers, or problems, as a file for a trainer.
-
-\b
-From results:        sft (accepted answers), pairs (DPO), kto
-From a problem set:  grpo (TRL), verl
-
-\b
-Examples:
-  halo-forge data export results/big-composed.json -o sft.jsonl
-  halo-forge data export results/ -p mine.jsonl --format pairs -o dpo.parquet
-  halo-forge data export composed:1000 --format grpo -o grpo.jsonl
-
-Exit status: 0 the file is written, 1 no row is left, 2 a mistake in the command or its files, 130 stopped.
-"""
-
 
 class DataExportOptions(ProblemOptions):
+    """Write verified answers, or problems, as a file for a trainer.
+
+    \b
+    From results:        sft (accepted answers), pairs (DPO), kto
+    From a problem set:  grpo (TRL), verl
+
+    \b
+    Examples:
+      halo-forge data export results/big-composed.json -o sft.jsonl
+      halo-forge data export results/ -p mine.jsonl --format pairs -o dpo.parquet
+      halo-forge data export composed:1000 --format grpo -o grpo.jsonl
+
+    Exit status: 0 the file is written, 1 no row is left, 2 a mistake in the command or its files, 130 stopped.
+    """
+
     COMMON = (
         "format",
         "output",
@@ -66,27 +65,25 @@ class DataExportOptions(ProblemOptions):
     as_json: options.AsJson = False
 
 
-MODEL_HELP = """\
-Write a model as a GGUF file with a Modelfile, and check it.
+class ModelExportOptions(
+    ProblemOptions, SamplingOptions, JudgingOptions
+):  # these configure --check, for model and file
+    """Write a model as a GGUF file with a Modelfile, and check it.
 
-The file's tokenizer, chat template and end tokens are always compared with the model's. With --check, both then answer
-problems until it is clear whether the file is worse.
+    The file's tokenizer, chat template and end tokens are always compared with the model's. With --check, both then
+    answer problems until it is clear whether the file is worse.
 
-\b
-Examples:
-  halo-forge models export models/sft --quantization Q4_K_M
-  halo-forge models export models/sft --check test.jsonl --margin 5
-  halo-forge models export models/sft --gguf made-elsewhere.gguf
+    \b
+    Examples:
+      halo-forge models export models/sft --quantization Q4_K_M
+      halo-forge models export models/sft --check test.jsonl --margin 5
+      halo-forge models export models/sft --gguf made-elsewhere.gguf
 
-Run the same command again to resume.
+    Run the same command again to resume.
 
-Exit status: 0 done, and with --check no worse; 1 the file is prompted differently, or is worse; 4 the check is not
-settled. 2 a mistake in the command or its files, 3 samples are missing, 130 stopped.
-"""
-
-
-class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
-    """The options of ``models export``. The inherited options configure ``--check``, for both model and file."""
+    Exit status: 0 done, and with --check no worse; 1 the file is prompted differently, or is worse; 4 the check is not
+    settled. 2 a mistake in the command or its files, 3 samples are missing, 130 stopped.
+    """
 
     COMMON = (
         *("quantization", "output", "check", "margin", "max_samples", "html"),

@@ -9,19 +9,18 @@ import typer
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions
 
-HELP = """\
-Make a problem set from your own repository.
-
-With --commits, a commit whose tests fail before it and pass after it becomes a task for an agent. pytest, unittest,
-Django, go test, cargo test, CTest, Maven, vitest, jest, mocha and node --test are recognised. Otherwise, a documented
-Python function that the tests run loses its body. The repository is only read, and its code runs only in the sandbox.
-The same command resumes.
-
-Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the command or its files, 130 stopped.
-"""
-
 
 class FromRepoOptions(JudgingOptions):
+    """Make a problem set from your own repository.
+
+    With --commits, a commit whose tests fail before it and pass after it becomes a task for an agent. pytest, unittest,
+    Django, go test, cargo test, CTest, Maven, vitest, jest, mocha and node --test are recognised. Otherwise, a
+    documented Python function that the tests run loses its body. The repository is only read, and its code runs only in
+    the sandbox. The same command resumes.
+
+    Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the command or its files, 130 stopped.
+    """
+
     COMMON = (
         "commits",
         "output",

@@ -9,23 +9,22 @@ import typer
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, path_option
 
-HELP = """\
-Judge answers and run programs for others, over HTTP.
-
-It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_reward, /health and /metrics
-(docs/reference/serve.md). With --prompts, it also offers episodes of an agent through NeMo Gym's routes.
-
-\b
-Examples:
-  halo-forge serve
-  halo-forge serve --port 8080 --workers 16 --python ENV
-  halo-forge serve --prompts ./tasks --nemo-gym gym
-
-Exit status: 2 a mistake in the command, 130 stopped.
-"""
-
 
 class ServeOptions(JudgingOptions):
+    """Judge answers and run programs for others, over HTTP.
+
+    It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_reward, /health and /metrics
+    (docs/reference/serve.md). With --prompts, it also offers episodes of an agent through NeMo Gym's routes.
+
+    \b
+    Examples:
+      halo-forge serve
+      halo-forge serve --port 8080 --workers 16 --python ENV
+      halo-forge serve --prompts ./tasks --nemo-gym gym
+
+    Exit status: 2 a mistake in the command, 130 stopped.
+    """
+
     COMMON = ("port", "host", "token", "queue")
     LEFT_OUT: ClassVar = {
         "verifier": "each request names its language",

@@ -20,27 +20,27 @@ SetArgument = Annotated[
 ]
 
 
-LIST_HELP = "List the problem sets that have a name."
-SHOW_HELP = "Show the problems of a set, or one of them."
+class ListOptions(Options):
+    """List the problem sets that have a name."""
 
 
 class ShowOptions(Options):
+    """Show the problems of a set, or one of them."""
+
     problem_set: SetArgument
     problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="Show this problem in full.")] = None
 
 
-CHECK_HELP = """\
-Audit a set: do its references pass, and do its tests catch wrong answers?
-
-Each reference is judged twice. An empty answer, a constant and the set's own submissions are judged too. The ids of the
-problems without a finding are written to a file for `benchmark run --only`. The same command resumes an audit.
-
-Exit status: 0 all references pass, 1 some do not or a submission's verdict is not the published one, 2 a mistake in the
-command or its files, 3 something could not be judged, 130 stopped.
-"""
-
-
 class CheckOptions(ProblemOptions, JudgingOptions):
+    """Audit a set: do its references pass, and do its tests catch wrong answers?
+
+    Each reference is judged twice. An empty answer, a constant and the set's own submissions are judged too. The ids of
+    the problems without a finding are written to a file for `benchmark run --only`. The same command resumes an audit.
+
+    Exit status: 0 all references pass, 1 some do not or a submission's verdict is not the published one, 2 a mistake in
+    the command or its files, 3 something could not be judged, 130 stopped.
+    """
+
     COMMON = ("output", "mutants", "fresh")
     LEFT_OUT: ClassVar = {
         "prompts": "the set is the command's argument",
@@ -57,14 +57,12 @@ class CheckOptions(ProblemOptions, JudgingOptions):
     fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
 
 
-PREPARE_HELP = """\
-Fetch the packages that a set's projects need, and build what their answers share.
-
-For SWE-bench, it installs and checks the selected instances, so that a later run needs no network.
-"""
-
-
 class PrepareOptions(ProblemOptions, JudgingOptions):
+    """Fetch the packages that a set's projects need, and build what their answers share.
+
+    For SWE-bench, it installs and checks the selected instances, so that a later run needs no network.
+    """
+
     COMMON = ("limit", "only", "fresh")
     LEFT_OUT: ClassVar = {
         "prompts": "the set is the command's argument",
@@ -77,30 +75,32 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
     fresh: Annotated[bool, typer.Option("--fresh", help="Prepare everything again, even if cached.")] = False
 
 
-MODELS_HELP = "List the built-in and the cached models, and where they are."
-PULL_HELP = "Fetch a built-in model, or one from the hub."
+class ModelsOptions(Options):
+    """List the built-in and the cached models, and where they are."""
 
 
 class PullOptions(Options):
+    """Fetch a built-in model, or one from the hub."""
+
     name: Annotated[
         str, typer.Argument(metavar="MODEL", help="A built-in name, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
     ]
 
 
-VERIFIERS_HELP = """\
-List every verifier, its languages, and whether it works here.
+class VerifiersOptions(Options):
+    """List every verifier, its languages, and whether it works here.
 
-Each is tried on a small program.
-"""
-
-CACHE_HELP = """\
-Show what halo-forge's cache holds, and free it.
-
-What a running halo-forge uses is not removed. Models and data sets of the Hugging Face hub are in the hub's own cache.
-"""
+    Each is tried on a small program.
+    """
 
 
 class CacheOptions(Options):
+    """Show what halo-forge's cache holds, and free it.
+
+    What a running halo-forge uses is not removed. Models and data sets of the Hugging Face hub are in the hub's own
+    cache.
+    """
+
     clear: Annotated[
         list[str] | None,
         typer.Option(
@@ -111,17 +111,15 @@ class CacheOptions(Options):
     ] = None
 
 
-DOCTOR_HELP = """\
-Say what works on this machine, and what to install.
-
-The sandbox and the compilers are tried out. For engines it checks whether they are installed and can use the GPU. With
---cluster it says instead which machines of a Ray cluster can judge for this one.
-
-Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one fails or none can use the GPU.
-"""
-
-
 class DoctorOptions(Options):
+    """Say what works on this machine, and what to install.
+
+    The sandbox and the compilers are tried out. For engines it checks whether they are installed and can use the GPU.
+    With --cluster it says instead which machines of a Ray cluster can judge for this one.
+
+    Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one fails or none can use the GPU.
+    """
+
     gpu: Annotated[
         bool, typer.Option("--gpu", help="Test generating and training with a tiny model instead. Takes a few minutes.")
     ] = False

@@ -125,7 +125,18 @@ class CycleOptions(Options):
 
 
 class RaftOptions(CycleOptions, TrainingOptions, AllGroups):
-    """The options of ``raft train``."""
+    """Sample, judge, keep the right programs, train, repeat.
+
+    This is RAFT without a test: benchmark full also tests before and after.
+
+    \b
+    Examples:
+      halo-forge raft train --model models/sft --prompts train.jsonl --cycles 5
+      halo-forge benchmark run --model models/raft/cycle_5_final -p test.jsonl
+
+    Each cycle trains the base model again, on what all cycles kept. Run the same command again to resume a run that was
+    stopped or killed.
+    """
 
     COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "teacher", "max_tokens", "output", "export")
     LEFT_OUT: ClassVar = {
@@ -177,31 +188,29 @@ class RaftOptions(CycleOptions, TrainingOptions, AllGroups):
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/raft")] = None
 
 
-FULL_HELP = """\
-Measure a model, train it, and measure it again.
-
-It is trained on its own programs that the verifier accepted (RAFT), and tested on problems that it was not trained on.
-
-\b
-Examples:
-  halo-forge benchmark full --model smollm2-135m --cycles 2
-  halo-forge benchmark full --model smollm2-135m --prompts composed \\
-      --cycles 2 --control sham --max-tokens 192
-  halo-forge benchmark full --model Qwen/Qwen2.5-Coder-0.5B --cycles 2
-  halo-forge benchmark full --model org/model -p humaneval --cycles 3
-  halo-forge benchmark full --model smollm2-135m --prompts composed \\
-      --teacher HuggingFaceTB/SmolLM2-360M-Instruct
-  halo-forge benchmark full --model org/model --prompts ./tasks --agent \\
-      --teacher http://localhost:8000/v1
-
-Run the same command again to resume a run that was stopped or killed.
-
-Exit status: 0 done, 2 a mistake in the command or its files, 3 something failed or could not be judged, 130 stopped.
-"""
-
-
 class FullOptions(RaftOptions):
-    """The options of ``benchmark full``: those of ``raft train``, and those of the test."""
+    """Measure a model, train it, and measure it again.
+
+    It is trained on its own programs that the verifier accepted (RAFT), and tested on problems that it was not trained
+    on.
+
+    \b
+    Examples:
+      halo-forge benchmark full --model smollm2-135m --cycles 2
+      halo-forge benchmark full --model smollm2-135m --prompts composed \\
+          --cycles 2 --control sham --max-tokens 192
+      halo-forge benchmark full --model Qwen/Qwen2.5-Coder-0.5B --cycles 2
+      halo-forge benchmark full --model org/model -p humaneval --cycles 3
+      halo-forge benchmark full --model smollm2-135m --prompts composed \\
+          --teacher HuggingFaceTB/SmolLM2-360M-Instruct
+      halo-forge benchmark full --model org/model --prompts ./tasks --agent \\
+          --teacher http://localhost:8000/v1
+
+    Run the same command again to resume a run that was stopped or killed.
+
+    Exit status: 0 done, 2 a mistake in the command or its files, 3 something failed or could not be judged, 130
+    stopped.
+    """
 
     COMMON = (
         "model",
@@ -255,36 +264,17 @@ class FullOptions(RaftOptions):
     ] = None
 
 
-RAFT_HELP = """\
-Sample, judge, keep the right programs, train, repeat.
-
-This is RAFT without a test: benchmark full also tests before and after.
-
-\b
-Examples:
-  halo-forge raft train --model models/sft --prompts train.jsonl --cycles 5
-  halo-forge benchmark run --model models/raft/cycle_5_final -p test.jsonl
-
-Each cycle trains the base model again, on what all cycles kept. Run the same command again to resume a run that was
-stopped or killed.
-"""
-
-
-SFT_HELP = """\
-Train an adapter on answers from a file, and merge it.
-
-\b
-Examples:
-  halo-forge sft train --model smollm2-135m --data data/answers.jsonl
-  halo-forge sft train --model org/model --data org/dataset -o models/sft
-
-The rows have 'prompt' and 'completion', 'messages' or 'text', or are Alpaca or ShareGPT (docs/reference/training.md).
-models/sft then means the merged model.
-"""
-
-
 class SftOptions(TrainingOptions):
-    """The options of ``sft train``. It samples and judges nothing, so it takes no other group."""
+    """Train an adapter on answers from a file, and merge it.
+
+    \b
+    Examples:
+      halo-forge sft train --model smollm2-135m --data data/answers.jsonl
+      halo-forge sft train --model org/model --data org/dataset -o models/sft
+
+    The rows have 'prompt' and 'completion', 'messages' or 'text', or are Alpaca or ShareGPT
+    (docs/reference/training.md). models/sft then means the merged model.
+    """
 
     COMMON = ("model", "data", "output", "prompt_style", "seed", "as_json", "hardware_metrics", "fresh")
 
