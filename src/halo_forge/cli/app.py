@@ -80,8 +80,7 @@ _GROUP_HELP = {
     "models": "See, fetch and export models.",
     "verifiers": "See what can be judged on this machine.",
 }
-_FIRST_COMMANDS = ("benchmark",)
-_LAST_COMMANDS = ("serve", "cache")
+_POSITIONS = {"benchmark": -1, "serve": 1, "cache": 2}  # in the help, relative to all other commands at 0
 
 
 class _Group(TyperGroup):
@@ -106,18 +105,14 @@ class _Group(TyperGroup):
                 raise UserError(f"there is no command '{name}' here; did you mean: {', or '.join(matches)}")
         return super().resolve_command(ctx, args)
 
-
-class _MainGroup(_Group):
-    """Lists the commands in the order in which people need them. Typer would list the groups last."""
-
     def list_commands(self, ctx: Any) -> list[str]:
-        others = (name for name in self.commands if name not in (*_FIRST_COMMANDS, *_LAST_COMMANDS))
-        return [*_FIRST_COMMANDS, *others, *_LAST_COMMANDS]
+        """The commands in the order in which people need them. Typer would list the groups last."""
+        return sorted(self.commands, key=lambda name: _POSITIONS.get(name, 0))
 
 
 app = typer.Typer(
     name="halo-forge",
-    cls=_MainGroup,
+    cls=_Group,
     help=HELP,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
