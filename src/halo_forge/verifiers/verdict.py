@@ -24,15 +24,14 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         Cancelled: the run was cancelled during judging.
         ClusterLost: no sample can be judged any more.
     """
-    if problem.fault is not None:  # the problem itself is broken
-        return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=problem.fault)
-    if sample.finish_reason is FinishReason.ERROR:
-        detail = sample.error or "the server gave no answer"
-        return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
-    if problem.is_long_context and _prompt_did_not_fit(sample):
-        detail = f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
-        return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
+        if problem.fault is not None:  # the problem itself is broken
+            raise JudgeError(problem.fault)
+        if sample.finish_reason is FinishReason.ERROR:
+            raise JudgeError(sample.error or "the server gave no answer")
+        if problem.is_long_context and _prompt_did_not_fit(sample):
+            raise JudgeError(f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context")
+
         problem, sample = with_gap_filled(problem, sample)  # affects only fill-in-the-middle problems
         problem = _without_windows_line_ends(problem)
         return _with_left_out_files(sample, _with_requested_errors(problem, verifier.verify(problem, sample)))
