@@ -21,7 +21,7 @@ C_FAMILY = [case for case in (*CASES, *PROGRAMS) if case.problem.language in (La
 @pytest.mark.parametrize("case", telling(C_FAMILY))
 def test_verdict(case: JudgingCase, judges: Judges) -> None:
     language = case.problem.language
-    headers = judges.verifier(language, case.limits, "gcc").header_cache(language)
+    headers = judges.verifier(language, case.limits, "gcc").header_caches.get(language)
     source = case.problem.program_of(str(extract_program(case.problem, case.sample)), case.sample.form)
     block = leading_includes(source.encode("utf-8", "replace"))
     if block:
@@ -30,6 +30,6 @@ def test_verdict(case: JudgingCase, judges: Judges) -> None:
 
 
 def test_most_of_them_begin_with_includes(judges: Judges) -> None:
-    assert judges.verifier(Language.C, Limits(), "gcc").header_cache(Language.C) is not None
+    assert judges.verifier(Language.C, Limits(), "gcc").header_caches.get(Language.C) is not None
     begin = [case for case in C_FAMILY if b"<" in leading_includes(case.sample.text.encode("utf-8", "replace"))]
     assert len(begin) > len(C_FAMILY) / 3

@@ -66,7 +66,7 @@ def test_only_what_needs_a_rare_library_is_linked_twice(
 
 def build_headers(quick: Side, language: Language) -> None:
     """Have each header built."""
-    headers = quick.verifier.header_cache(language)
+    headers = quick.verifier.header_caches.get(language)
     assert headers is not None
     for names in BLOCKS[language]:
         assert built_header(headers, b"".join(b"#include <%b>\n" % name.encode() for name in names)) is not None

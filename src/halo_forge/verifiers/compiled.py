@@ -80,9 +80,9 @@ class CompiledVerifier:
     name: str
     specs: Mapping[Language, CompiledLanguage]
     context: JudgeContext
-    _toolchains: dict[Language, Toolchain] = field(default_factory=dict)
+    toolchains: dict[Language, Toolchain] = field(default_factory=dict)  # of the languages that were prepared
+    header_caches: dict[Language, HeaderCache] = field(default_factory=dict)  # of those that precompile headers
     _test_errors: dict[str, str] = field(default_factory=dict)  # cache of `_error_in_tests`, by problem hash
-    _header_caches: dict[Language, HeaderCache] = field(default_factory=dict)
     _details_without_answer: dict[str, str] = field(default_factory=dict)  # by problem hash
     _frameworks: dict[tuple[Language, str], Toolchain | str] = field(default_factory=dict)  # or why it does not work
     _frameworks_lock: threading.Lock = field(default_factory=threading.Lock)
@@ -96,11 +96,11 @@ class CompiledVerifier:
         for language in sorted(languages & self.languages):
             spec = self.specs[language].installed()
             spec = spec.configured(self.context.flags(spec.flags))
-            toolchain = self._toolchains[language] = self._with_warm_files(Toolchain.find(spec))
+            toolchain = self.toolchains[language] = self._with_warm_files(Toolchain.find(spec))
             self._self_test(spec)
             cache = HeaderCache.of(toolchain, self._compile_command(toolchain, spec.names_for(""), {}), self.context)
             if cache is not None:
-                self._header_caches.setdefault(language, cache)
+                self.header_caches.setdefault(language, cache)
             versions |= toolchain.versions
         return versions
 
@@ -126,13 +126,13 @@ class CompiledVerifier:
             key = (problem.language, framework.name)
             with self._frameworks_lock:
                 if key not in self._frameworks:
-                    self._frameworks[key] = self._try_framework(self._toolchains[problem.language], framework)
+                    self._frameworks[key] = self._try_framework(self.toolchains[problem.language], framework)
             if isinstance(found := self._frameworks[key], Toolchain):
                 return found
             reasons.append(f"{framework.name} ({framework.install}), but {found}")
         if reasons:
             raise ToolchainError(f"the tests of {quote(problem.id)} need {reasons[0]}")
-        return self._toolchains[problem.language].for_tests()
+        return self.toolchains[problem.language].for_tests()
 
     def _try_framework(self, plain: Toolchain, framework: TestFramework) -> Toolchain | str:
         """The toolchain for a framework, or why it does not work."""
@@ -158,7 +158,7 @@ class CompiledVerifier:
         if problem.test_style is TestStyle.PROGRAM:
             return self._verify_with_tests(problem, sample, code)
 
-        toolchain = self._toolchains[problem.language]
+        toolchain = self.toolchains[problem.language]
         spec, is_interactive = toolchain.spec, problem.test_style is TestStyle.INTERACTIVE
         source = spec.complete(problem.program_of(code, sample.form))
         program = Program(source, spec.names_for(source))
@@ -238,7 +238,7 @@ class CompiledVerifier:
 
     def _errors_without_tests(self, problem: Problem, sample: Sample, code: str) -> str:
         """The compiler's messages for the answer joined with empty tests, so that they can't quote the real tests."""
-        toolchain = self._toolchains[problem.language].for_tests()
+        toolchain = self.toolchains[problem.language].for_tests()
         tests_close_function, _ = split_tests(str(problem.tests))
         closing = "}\n" if tests_close_function else ""
         parts = replace(ProgramParts.of(problem, sample, code, "unused"), tests=closing + toolchain.spec.tests.empty)
@@ -268,10 +268,6 @@ class CompiledVerifier:
                     return ""
                 self._test_errors[problem.hash] = str(error).partition("\n")[0]
         return self._test_errors[problem.hash]
-
-    def header_cache(self, language: Language) -> HeaderCache | None:
-        """The precompiled headers of a language that was prepared; ``None`` if it has none."""
-        return self._header_caches.get(language)
 
     def _with_warm_files(self, toolchain: Toolchain) -> Toolchain:
         """Add the toolchain's "warm" files, which are built once and speed up every compile."""
@@ -309,10 +305,6 @@ class CompiledVerifier:
             files, warned = self.compile(toolchain, names, files)
         return chain(early_runs, map(run, inputs[len(early_runs) :])), files, warned
 
-    def toolchain(self, language: Language) -> Toolchain:
-        """The tools of a language that was prepared."""
-        return self._toolchains[language]
-
     def compile(
         self, toolchain: Toolchain, names: SourceNames, files: dict[str, bytes]
     ) -> tuple[dict[str, bytes], bool]:
@@ -341,7 +333,7 @@ class CompiledVerifier:
 
     def _compile_fast(self, toolchain: Toolchain, names: SourceNames, command: Command) -> Execution | None:
         """Compile with precompiled headers, if available; ``None`` if that might change the result."""
-        cache, source = self.header_cache(toolchain.spec.language), command.files[names.source]
+        cache, source = self.header_caches.get(toolchain.spec.language), command.files[names.source]
         if cache is None or may_affect_linker(source):
             return None
         compiler, *arguments = toolchain.argv(toolchain.spec.compile, names, command.limits)

@@ -154,7 +154,7 @@ class ProgramRunner:
         assert isinstance(auto_verifier, AutoVerifier)
         verifier = auto_verifier.by_language[program.language]
         assert isinstance(verifier, CompiledVerifier)
-        toolchain = verifier.toolchain(program.language)
+        toolchain = verifier.toolchains[program.language]
         spec = toolchain.spec
         source = spec.complete(program.code)
         names, files = spec.names_for(source), dict(program.files)
