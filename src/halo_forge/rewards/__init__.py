@@ -20,7 +20,7 @@ import os
 import threading
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
 
@@ -64,7 +64,8 @@ def code_reward(
             so that a data set can also have tasks for other reward functions.
     """
     batch = _Batch.from_columns(prompts, completions, keywords)
-    return batch.log_and_get_rewards(batch.judge_all(), log_metric, log_extra)
+    batch.judge_all()
+    return batch.log_and_get_rewards(log_metric, log_extra)
 
 
 async def async_code_reward(
@@ -77,7 +78,8 @@ async def async_code_reward(
 ) -> list[float | None]:
     """The asynchronous version of `code_reward`, which lets other reward functions run while it judges."""
     batch = _Batch.from_columns(prompts, completions, keywords)
-    return batch.log_and_get_rewards(await batch.ajudge_all(), log_metric, log_extra)
+    await batch.ajudge_all()
+    return batch.log_and_get_rewards(log_metric, log_extra)
 
 
 def compute_score(
@@ -116,8 +118,8 @@ def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence
     answers = [answer_of(query, prompt) for query, prompt in zip(queries, prompts, strict=True)]
     try:
         batch = _Batch.of(answers, [row_of(label) for label in labels], RewardSettings.of(keywords), prompts)
-        verdicts = batch.judge_all(retry=True)
-        rewards = torch.tensor([batch.required_reward(row, verdicts) for row in range(len(answers))])
+        batch.judge_all(retry=True)
+        rewards = torch.tensor([batch.required_reward(row) for row in range(len(answers))])
     except (UserError, JudgeError) as error:
         _log.warning("%s", error)  # OpenRLHF swallows exceptions
         raise
@@ -133,22 +135,23 @@ async def custom_rm(args: Any, sample: Any, **keywords: Any) -> float | list[flo
     rows = [row_of(item.label, item.metadata) for item in samples]
     prompts = [getattr(item, "prompt", None) for item in samples]
     batch = _Batch.of([item.response for item in samples], rows, RewardSettings.of(keywords), prompts)
-    verdicts = await batch.ajudge_all(retry=True)
-    rewards = [batch.required_reward(row, verdicts) for row in range(len(samples))]
+    await batch.ajudge_all(retry=True)
+    rewards = [batch.required_reward(row) for row in range(len(samples))]
     for row, item in enumerate(samples):
-        if row not in verdicts or verdicts[row].score is None:
+        if batch.lacks_verdict(row):
             item.remove_sample = True  # slime then leaves it out of the loss
     return rewards if isinstance(sample, list) else rewards[0]
 
 
 @dataclass(frozen=True, slots=True)
 class _Batch:
-    """A trainer's batch: all of its rows, and the answer and problem of each row that has tests, by row index."""
+    """A trainer's batch: all of its rows, and the answer, problem and verdict of each one with tests, by row index."""
 
     rows: Sequence[JSONObject]
-    answers: dict[int, str]
-    problems: dict[int, Problem]
     settings: RewardSettings
+    answers: dict[int, str] = field(default_factory=dict)
+    problems: dict[int, Problem] = field(default_factory=dict)
+    verdicts: dict[int, Verdict] = field(default_factory=dict)
 
     @classmethod
     def of(
@@ -158,7 +161,7 @@ class _Batch:
         settings: RewardSettings,
         prompts: Sequence[Text | None],
     ) -> _Batch:
-        batch = cls(rows, {}, {}, settings)
+        batch = cls(rows, settings)
         for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
             if has_tests(row):
                 tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
@@ -190,45 +193,39 @@ class _Batch:
                 batch.answers[row] = problem.program_of(trim_completion(problem, answer))
         return batch
 
-    def judge_all(self, *, retry: bool = False) -> dict[int, Verdict]:
-        """Judge the answers, and return the verdicts by row index. With `retry`, a missing verdict is retried once."""
-        verdicts: dict[int, Verdict] = {}
+    def judge_all(self, *, retry: bool = False) -> None:
+        """Judge the answers. With `retry`, a missing verdict is retried once."""
         for _ in range(2 if retry else 1):
-            if rows := self._rows_without_verdict(verdicts):
-                verdicts.update(zip(rows, _shared_judge().batch(*self._answers_and_problems(rows)), strict=True))
-        return verdicts
+            if rows := list(filter(self.lacks_verdict, self.problems)):
+                self.verdicts.update(zip(rows, _shared_judge().batch(*self._arguments(rows)), strict=True))
 
-    async def ajudge_all(self, *, retry: bool = False) -> dict[int, Verdict]:
-        verdicts: dict[int, Verdict] = {}
+    async def ajudge_all(self, *, retry: bool = False) -> None:
         for _ in range(2 if retry else 1):
-            if rows := self._rows_without_verdict(verdicts):
-                verdicts.update(zip(rows, await _shared_judge().abatch(*self._answers_and_problems(rows)), strict=True))
-        return verdicts
+            if rows := list(filter(self.lacks_verdict, self.problems)):
+                self.verdicts.update(zip(rows, await _shared_judge().abatch(*self._arguments(rows)), strict=True))
 
-    def _rows_without_verdict(self, verdicts: Mapping[int, Verdict]) -> list[int]:
-        return [row for row in self.problems if row not in verdicts or verdicts[row].score is None]
+    def lacks_verdict(self, row: int) -> bool:
+        return row not in self.verdicts or self.verdicts[row].score is None
 
-    def _answers_and_problems(self, rows: Sequence[int]) -> tuple[list[str], list[Problem]]:
+    def _arguments(self, rows: Sequence[int]) -> tuple[list[str], list[Problem]]:
         return [self.answers[row] for row in rows], [self.problems[row] for row in rows]
 
-    def required_reward(self, row: int, verdicts: Mapping[int, Verdict]) -> float:
+    def required_reward(self, row: int) -> float:
         """The reward of a row, for a trainer that needs one for every answer."""
-        reward = self.settings.reward(verdicts[row]) if row in verdicts else self.settings.no_verdict
+        reward = self.settings.reward(self.verdicts[row]) if row in self.verdicts else self.settings.no_verdict
         if reward is not None:
             return float(reward)
-        if row not in verdicts:
+        if row not in self.verdicts:
             raise _no_tests_error(self.rows[row])
         if (fault := self.problems[row].fault) is not None:  # why the problem cannot be judged
             raise UserError(f"{fault}; correct it, or leave such rows out")
-        raise JudgeError(f"no verdict, and so no reward: {verdicts[row].detail}")
+        raise JudgeError(f"no verdict, and so no reward: {self.verdicts[row].detail}")
 
     def log_and_get_rewards(
-        self,
-        verdicts: Mapping[int, Verdict],
-        log_metric: Callable[[str, float], None] | None,
-        log_extra: Callable[[str, list[Any]], None] | None,
+        self, log_metric: Callable[[str, float], None] | None, log_extra: Callable[[str, list[Any]], None] | None
     ) -> list[float | None]:
         """Return the reward of each row, and report the outcomes through TRL's logging callbacks."""
+        verdicts = self.verdicts
         counts = Counter(verdict.outcome for verdict in verdicts.values())
         positions = range(len(self.rows))
         if counts[Outcome.JUDGE_ERROR] > _MAX_UNJUDGED_SHARE * len(verdicts):
@@ -271,13 +268,13 @@ def _verl_rewards(
 ) -> list[float]:
     rows = [row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
     batch = _Batch.of(episodes, rows, settings, prompts=[None] * len(rows))
-    verdicts = batch.judge_all(retry=True)
+    batch.judge_all(retry=True)
     rewards = []
     for row, source in enumerate(sources):
         score = None
-        if row not in verdicts:  # it has no tests, so it may be a maths problem or the like
+        if row not in batch.problems:  # it has no tests, so it may be a maths problem or the like
             score = _verl_default_score(source, episodes[row], truths[row], extras[row])
-        rewards.append(batch.required_reward(row, verdicts) if score is None else score)
+        rewards.append(batch.required_reward(row) if score is None else score)
     return rewards
 
 
