@@ -36,44 +36,40 @@ The model gives single answers, as on HumanEval, or works as an agent in a shell
 repository. Start with benchmark run.
 """
 
-# The commands by group and name. Each refers to its help and options in `commands`, and to its function in `handlers`.
+# The commands by group and name. Each refers to its options in `commands`, and to its function in `handlers`.
 _COMMANDS = {
     "benchmark": {
-        "run": Command("benchmark.RUN_HELP", "benchmark.RunOptions", "benchmark:run_benchmark"),
-        "score": Command("benchmark.SCORE_HELP", "benchmark.ScoreOptions", "benchmark:score_samples"),
-        "suite": Command("benchmark.SUITE_HELP", "benchmark.SuiteOptions", "suite:measure_suite"),
-        "checkpoints": Command("benchmark.CHECKPOINTS_HELP", "benchmark.CheckpointsOptions", "suite:measure_folder"),
-        "full": Command("training.FULL_HELP", "training.FullOptions", "training:run_raft"),
-        "merge": Command("benchmark.MERGE_HELP", "benchmark.MergeOptions", "benchmark:merge_results"),
-        "compare": Command(
-            "benchmark.COMPARE_HELP", "benchmark.CompareOptions", "compare:compare_results", needs_linux=False
-        ),
-        "decide": Command("decide.DECIDE_HELP", "decide.DecideOptions", "decide:decide_between"),
-        "report": Command(
-            "benchmark.REPORT_HELP", "benchmark.ReportOptions", "report:report_results", needs_linux=False
-        ),
+        "run": Command("benchmark.RunOptions", "benchmark:run_benchmark"),
+        "score": Command("benchmark.ScoreOptions", "benchmark:score_samples"),
+        "suite": Command("benchmark.SuiteOptions", "suite:measure_suite"),
+        "checkpoints": Command("benchmark.CheckpointsOptions", "suite:measure_folder"),
+        "full": Command("training.FullOptions", "training:run_raft"),
+        "merge": Command("benchmark.MergeOptions", "benchmark:merge_results"),
+        "compare": Command("benchmark.CompareOptions", "compare:compare_results", needs_linux=False),
+        "decide": Command("decide.DecideOptions", "decide:decide_between"),
+        "report": Command("benchmark.ReportOptions", "report:report_results", needs_linux=False),
     },
-    "sft": {"train": Command("training.SFT_HELP", "training.SftOptions", "training:run_sft")},
-    "raft": {"train": Command("training.RAFT_HELP", "training.RaftOptions", "training:run_raft")},
+    "sft": {"train": Command("training.SftOptions", "training:run_sft")},
+    "raft": {"train": Command("training.RaftOptions", "training:run_raft")},
     "data": {
-        "list": Command("tools.LIST_HELP", None, "data_list:list_sets", needs_linux=False),
-        "show": Command("tools.SHOW_HELP", "tools.ShowOptions", "data_list:show", needs_linux=False),
-        "prepare": Command("tools.PREPARE_HELP", "tools.PrepareOptions", "data_prepare:prepare_set"),
-        "check": Command("tools.CHECK_HELP", "tools.CheckOptions", "data_check:check_set"),
-        "from-repo": Command("from_repo.HELP", "from_repo.FromRepoOptions", "data_from_repo:from_repo"),
-        "export": Command("export.DATA_HELP", "export.DataExportOptions", "data_export:run_export"),
+        "list": Command("tools.ListOptions", "data_list:list_sets", needs_linux=False),
+        "show": Command("tools.ShowOptions", "data_list:show", needs_linux=False),
+        "prepare": Command("tools.PrepareOptions", "data_prepare:prepare_set"),
+        "check": Command("tools.CheckOptions", "data_check:check_set"),
+        "from-repo": Command("from_repo.FromRepoOptions", "data_from_repo:from_repo"),
+        "export": Command("export.DataExportOptions", "data_export:run_export"),
     },
     "models": {
-        "list": Command("tools.MODELS_HELP", None, "models:list_models", needs_linux=False),
-        "pull": Command("tools.PULL_HELP", "tools.PullOptions", "models:pull", needs_linux=False),
-        "export": Command("export.MODEL_HELP", "export.ModelExportOptions", "models_export:run_export"),
+        "list": Command("tools.ModelsOptions", "models:list_models", needs_linux=False),
+        "pull": Command("tools.PullOptions", "models:pull", needs_linux=False),
+        "export": Command("export.ModelExportOptions", "models_export:run_export"),
     },
-    "verifiers": {"list": Command("tools.VERIFIERS_HELP", None, "doctor:list_verifiers")},
+    "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers")},
     "halo-forge": {
-        "view": Command("view.HELP", "view.ViewOptions", "view:run_view", needs_linux=False),
-        "serve": Command("serve.HELP", "serve.ServeOptions", "serve:run_server"),
-        "cache": Command("tools.CACHE_HELP", "tools.CacheOptions", "cache:run_cache"),
-        "doctor": Command("tools.DOCTOR_HELP", "tools.DoctorOptions", "doctor:run_doctor"),
+        "view": Command("view.ViewOptions", "view:run_view", needs_linux=False),
+        "serve": Command("serve.ServeOptions", "serve:run_server"),
+        "cache": Command("tools.CacheOptions", "cache:run_cache"),
+        "doctor": Command("tools.DoctorOptions", "doctor:run_doctor"),
     },
 }
 _GROUP_HELP = {
@@ -84,8 +80,7 @@ _GROUP_HELP = {
     "models": "See, fetch and export models.",
     "verifiers": "See what can be judged on this machine.",
 }
-_FIRST_COMMANDS = ("benchmark",)
-_LAST_COMMANDS = ("serve", "cache")
+_POSITIONS = {"benchmark": -1, "serve": 1, "cache": 2}  # in the help, relative to all other commands at 0
 
 
 class _Group(TyperGroup):
@@ -110,18 +105,14 @@ class _Group(TyperGroup):
                 raise UserError(f"there is no command '{name}' here; did you mean: {', or '.join(matches)}")
         return super().resolve_command(ctx, args)
 
-
-class _MainGroup(_Group):
-    """Lists the commands in the order in which people need them. Typer would list the groups last."""
-
     def list_commands(self, ctx: Any) -> list[str]:
-        others = (name for name in self.commands if name not in (*_FIRST_COMMANDS, *_LAST_COMMANDS))
-        return [*_FIRST_COMMANDS, *others, *_LAST_COMMANDS]
+        """The commands in the order in which people need them. Typer would list the groups last."""
+        return sorted(self.commands, key=lambda name: _POSITIONS.get(name, 0))
 
 
 app = typer.Typer(
     name="halo-forge",
-    cls=_MainGroup,
+    cls=_Group,
     help=HELP,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
