@@ -65,9 +65,7 @@ class DataExportOptions(ProblemOptions):
     as_json: options.AsJson = False
 
 
-class ModelExportOptions(
-    ProblemOptions, SamplingOptions, JudgingOptions
-):  # these configure --check, for model and file
+class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # these groups configure --check
     """Write a model as a GGUF file with a Modelfile, and check it.
 
     The file's tokenizer, chat template and end tokens are always compared with the model's. With --check, both then
