@@ -6,12 +6,14 @@ tokenizer is not known.
 
 from __future__ import annotations
 
+import contextlib
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge.errors import SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.base import inferred_languages
 from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
@@ -110,12 +112,13 @@ class Workload:
             return settled
         first = scope.of(intact_lines(files.samples, decode_judged))
         reopened = set()  # --retry-refused generates a refused try again, and all after it
-        for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
-            if self.spec.retry_refused and is_refused(judged.sample):
-                reopened.add(judged.sample.key)
-            last = max_tries if judged.verdict.passed else number  # a pass settles all later tries too
-            if judged.sample.error is None and judged.sample.key not in reopened:
-                settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
+        with contextlib.suppress(SampleFileError):  # the run repairs a damaged try; until then, the bound is higher
+            for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
+                if self.spec.retry_refused and is_refused(judged.sample):
+                    reopened.add(judged.sample.key)
+                last = max_tries if judged.verdict.passed else number  # a pass settles all later tries too
+                if judged.sample.error is None and judged.sample.key not in reopened:
+                    settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
         return settled
 
     def _answer_bounds(self, lengths: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:

@@ -220,3 +220,13 @@ def test_a_model_that_is_not_downloaded_is_planned_and_checked_without_opening_i
     assert refusal(plan, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")
     Path("m.jsonl").unlink()
     assert refusal(plan, kind=ModelError) == "there is no file m.jsonl"
+
+
+@pytest.mark.usefixtures("folder")
+def test_a_damaged_later_try_does_not_keep_a_run_from_resuming() -> None:
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    run(tries=2)
+    later = Path("r.tries/errors-2.samples.jsonl")
+    later.write_bytes(b"\0" + later.read_bytes())
+    assert plan(tries=2).completion_tokens
+    assert run(tries=2)[0].later_tries[2].samples == 4
