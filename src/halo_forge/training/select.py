@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import ast
 import hashlib
+import re
 import warnings
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
@@ -55,6 +56,7 @@ def reward(verdict: Verdict) -> float:
             return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
+_SPACE = re.compile(r"\s")
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
@@ -99,8 +101,13 @@ def _without_comments(code: str, language: Language) -> str:
         parts.append(code[end : opening.start()])
         end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
         is_comment = opening[0].startswith((language.info.comment, "/*"))
-        parts.append(" " if is_comment else code[opening.start() : end])
+        literal = code[opening.start() : end]
+        parts.append(" " if is_comment else _SPACE.sub(_escaped, literal))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())
+
+
+def _escaped(space: re.Match[str]) -> str:
+    return f"\\u{ord(space[0]):04x}"
 
 
 @dataclass(frozen=True, slots=True)

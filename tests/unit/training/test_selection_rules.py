@@ -118,3 +118,11 @@ def test_a_split_needs_training_problems_and_test_problems_only_if_it_has_a_shar
 def test_an_overlap_names_the_first_test_problem_with_the_same_wording() -> None:
     tested = [problem("t1", "Add 1.", concept="a"), problem("t2", "Add 2.", concept="b")]
     assert overlap([problem("other", "Sort."), problem("same", "Add 3.", concept="c")], tested) == [("same", "t1")]
+
+
+@pytest.mark.parametrize(
+    ("language", "code"), [(Language.C, 'int main() { puts("*%s*"); }'), (Language.BASH, "echo '*%s*'")]
+)
+def test_spaces_in_a_string_are_no_formatting(language: Language, code: str) -> None:
+    samples = [Sample("p", 0, f"```{language}\n{code % space}\n```") for space in (" ", "  ", "\t")]
+    assert len({normalised_program(Problem("p", "", language), sample) for sample in samples}) == 3
