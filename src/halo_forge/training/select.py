@@ -18,8 +18,8 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.answers.extract import extract_code, with_answer_language
-from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
+from halo_forge.answers.extract import extract_program, with_answer_language
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.extract.literals import LITERAL, end_of_literal
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
@@ -70,11 +70,8 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
         return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
     sample = reclassify_completion(problem, sample)
     problem = with_answer_language(problem, sample)
-    if sample.form is SampleForm.COMPLETION:
-        code: str | None = problem.program_of(trim_completion(problem, sample.text))
-    else:
-        code = extract_code(sample.text, problem.language.value, problem.entry_point)
-    return None if code is None else _normalised(code, problem.language)
+    code = extract_program(problem, sample)
+    return _normalised(problem.program_of(code, sample.form), problem.language) if isinstance(code, str) else None
 
 
 def _normalised(code: str, language: Language) -> str:

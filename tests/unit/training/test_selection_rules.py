@@ -126,3 +126,10 @@ def test_an_overlap_names_the_first_test_problem_with_the_same_wording() -> None
 def test_spaces_in_a_string_are_no_formatting(language: Language, code: str) -> None:
     samples = [Sample("p", 0, f"```{language}\n{code % space}\n```") for space in (" ", "  ", "\t")]
     assert len({normalised_program(Problem("p", "", language), sample) for sample in samples}) == 3
+
+
+def test_the_tests_decide_which_block_is_the_program() -> None:
+    tested = Problem("p", "", Language.PYTHON, tests="assert f() == 1")
+    example = "```python\ndef main():\n    print(input())\n\nmain()\n```"
+    samples = [Sample("p", 0, f"```python\ndef f():\n    return {value}\n```\n{example}") for value in (1, 2)]
+    assert len({normalised_program(tested, sample) for sample in samples}) == 2
