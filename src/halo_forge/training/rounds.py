@@ -70,7 +70,7 @@ class Rounds:
         rules = self.rules
         if name in self.solved or (self.of_base and is_solved(passed, drawn, rules)):
             return drawn
-        if self.of_base and passed > rules.solved_above * drawn and rules.solved_samples <= self.most:
+        if self.of_base and passed / drawn > rules.solved_above and rules.solved_samples <= self.most:
             return rules.solved_samples  # finding out that it is solved anyway costs less than training on it
 
         # Each round computes the prompt again. So draw as many as the yield so far suggests, and not one by one.

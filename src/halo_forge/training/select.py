@@ -311,7 +311,7 @@ def solved_problems(candidates: Iterable[TrainingCandidate], rules: SelectionRul
 
 
 def is_solved(passed: int, tried: int, rules: SelectionRules) -> bool:
-    return tried >= rules.solved_samples and passed > rules.solved_above * tried
+    return tried >= rules.solved_samples and passed / tried > rules.solved_above
 
 
 def random_key(candidate: TrainingCandidate, seed: int) -> bytes:

@@ -13,6 +13,7 @@ from halo_forge.training.select import (
     DuplicateFilter,
     SelectionRules,
     TrainingCandidate,
+    is_solved,
     normalised_program,
     random_key,
     select,
@@ -133,3 +134,7 @@ def test_the_tests_decide_which_block_is_the_program() -> None:
     example = "```python\ndef main():\n    print(input())\n\nmain()\n```"
     samples = [Sample("p", 0, f"```python\ndef f():\n    return {value}\n```\n{example}") for value in (1, 2)]
     assert len({normalised_program(tested, sample) for sample in samples}) == 2
+
+
+def test_rounding_does_not_put_a_share_above_itself() -> None:
+    assert [is_solved(passed, 90, SelectionRules(solved_above=0.7)) for passed in (63, 64)] == [False, True]
