@@ -13,7 +13,7 @@ from halo_forge.models.messages import Reply
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.store import Scope
-from halo_forge.types import FinishReason, Outcome, Sample, Verdict
+from halo_forge.types import Anomaly, FinishReason, Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Ending, Episode, EpisodeProgress
 from halo_forge.types.events import InterimResults, Progress
 from halo_forge.types.thinking import advised_budget
@@ -111,3 +111,10 @@ def test_thinking_that_uses_up_the_tokens_is_reported_once(answered: int, warned
         f"{warned} samples used up their 64 tokens while thinking, and count as failures; stop with Ctrl-C, and add "
         f"--think-budget {advised_budget(64)} --fresh"
     ]
+
+
+def test_thinking_that_the_servers_context_cut_has_not_used_up_its_tokens() -> None:
+    cut = replace(SAMPLE, text="<think>Hmm", finish_reason=FinishReason.LENGTH, anomalies=(Anomaly.CONTEXT_FULL,))
+    events = Events()
+    assert len(list(warn_on_truncated_thinking(lambda: iter([cut] * 9), 64, events))) == 9
+    assert events.alarms == []
