@@ -305,7 +305,7 @@ def _filtered(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
-    if samples := run.result.tokens.thinking_cut:
+    if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
         advice = _advice_by_source(run, "allow more with --think-budget", "sample them again with a higher token limit")

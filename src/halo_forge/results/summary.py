@@ -216,7 +216,8 @@ class Summary:
         extra_metrics = {metric.name: metric.mean(counts, groups) for metric in metrics}
 
         solved = sum(tally.passed > 0 for _, tally in scored)
-        tokens = totals.tokens(spans.generation_s, symptoms.only_reasoning.samples)
+        thinking_cut = symptoms.only_reasoning.samples + symptoms.only_reasoning_in_full_context
+        tokens = totals.tokens(spans.generation_s, thinking_cut)
         notes = _hardware_notes(run)
         return Result(
             total=len(scored),

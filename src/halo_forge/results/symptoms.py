@@ -68,6 +68,8 @@ class Symptoms:
     refusals: Counter[str] = field(default_factory=Counter)
     """the same samples, by the server's message"""
     only_reasoning: Affected = field(default_factory=Affected)
+    only_reasoning_in_full_context: int = 0
+    """further such samples, which the server's context has cut"""
     cut_off: Affected = field(default_factory=Affected)
     """samples whose code the token limit has cut, unless they would never end"""
     no_main: Affected = field(default_factory=Affected)
@@ -115,7 +117,9 @@ class Symptoms:
         fault = None if cause is self.only_reasoning else fault_of(problem, sample, verdict)
         if fault is not None:
             self.answer_faults[fault].add(sample)
-        if cause is not None and not (cause is self.cut_off and fault in _ENDLESS_FAULTS):
+        if cause is self.only_reasoning and Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+            self.only_reasoning_in_full_context += 1
+        elif cause is not None and not (cause is self.cut_off and fault in _ENDLESS_FAULTS):
             cause.add(sample)
 
         # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.

@@ -319,3 +319,10 @@ def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     found = summarize(problems, [first], (1,), {**RUN, "tries": 2, "sampling": {"temperature": 0}}, 1)
     (caveat,) = with_tries(found, problems, [(1, first), (2, cut)], None).caveats
     assert "own max_tokens" in caveat.advice
+
+
+def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:
+    cut = {"text": "<think>\n", "finish_reason": FinishReason.LENGTH}
+    samples = all_right(outcome=Outcome.NO_CODE, anomalies=(Anomaly.CONTEXT_FULL,), **cut)
+    assert (kinds(result(samples)), result(samples).tokens.thinking_cut) == ([("context_full", 10, 20)], 20)
+    assert ("only_reasoning", 1, 1) in kinds(result([*samples, judged(PROBLEMS[0], 2, Outcome.NO_CODE, **cut)]))
