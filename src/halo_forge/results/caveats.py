@@ -375,7 +375,8 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         (Ending.HUNG, "with a hung agent program", "a command of the model may never have ended"),
     ):
         count = agent.endings.get(ending.value)
-        if count is not None and (failed := count.episodes - count.passed):
+        never_started = run.symptoms.prompt_too_long.samples if ending is Ending.CONTEXT_FULL else 0  # has its caveat
+        if count is not None and (failed := count.episodes - count.passed - never_started) > 0:
             what = f"{failed} of {pluralise(agent.episodes, 'episode')} ended {how} and failed"
             yield Caveat(f"agent_{ending}", what, advice, samples=failed)
 

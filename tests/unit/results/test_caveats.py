@@ -326,3 +326,11 @@ def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> Non
     samples = all_right(outcome=Outcome.NO_CODE, anomalies=(Anomaly.CONTEXT_FULL,), **cut)
     assert (kinds(result(samples)), result(samples).tokens.thinking_cut) == ([("context_full", 10, 20)], 20)
     assert ("only_reasoning", 1, 1) in kinds(result([*samples, judged(PROBLEMS[0], 2, Outcome.NO_CODE, **cut)]))
+
+
+def test_an_episode_whose_task_did_not_fit_has_one_caveat() -> None:
+    full = Episode(AgentFormat.TEXT, "", "", (), Ending.CONTEXT_FULL)
+    too_long = all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.CONTEXT, episode=full)
+    assert kinds(result(too_long)) == [("prompt_too_long", 10, 20)]
+    later = judged(PROBLEMS[0], 2, Outcome.WRONG_ANSWER, episode=replace(full, steps=(Step("ls"),)))
+    assert ("agent_context_full", None, 1) in kinds(result([*too_long, later]))
