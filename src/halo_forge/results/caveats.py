@@ -396,7 +396,8 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
 
     def should_vary(problem: Problem) -> bool:
         override = problem.sampling.temperature
-        return counts[problem.id].n > 1 and (sampling["temperature"] if override is None else override) != 0
+        temperature = sampling["temperature"] if override is None else override  # None if the server chose it
+        return counts[problem.id].n > 1 and bool(temperature)
 
     sampled = [problem for problem in run.problems if should_vary(problem)]
     identical = [problem for problem in sampled if run.symptoms.has_identical_samples(problem)]

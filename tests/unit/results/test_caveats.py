@@ -334,3 +334,7 @@ def test_an_episode_whose_task_did_not_fit_has_one_caveat() -> None:
     assert kinds(result(too_long)) == [("prompt_too_long", 10, 20)]
     later = judged(PROBLEMS[0], 2, Outcome.WRONG_ANSWER, episode=replace(full, steps=(Step("ls"),)))
     assert ("agent_context_full", None, 1) in kinds(result([*too_long, later]))
+
+
+def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
+    assert kinds(result(all_right(text="int main() {}"), temperature=None)) == []
