@@ -329,9 +329,19 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
 def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn of a temperature at which models write nonsense, which would otherwise look like a low token limit."""
     temperature, samples = run.result.setting("sampling", "temperature"), run.result.samples
-    if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and samples.passed < samples.total:
-        what = f"the temperature is {temperature:g}, and code is usually measured at 1 or less"
+    counts = run.result.problems or {}
+    failing = [problem for problem in run.problems if counts[problem.id].c < counts[problem.id].n]
+    with_own = [problem for problem in failing if problem.sampling.temperature is not None]
+    has_other_failures = len(with_own) < len(failing) if run.problems else samples.passed < samples.total
+    hot = [problem for problem in with_own if (problem.sampling.temperature or 0) > _HIGH_TEMPERATURE]
+
+    usual = "and code is usually measured at 1 or less"
+    if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
+        what = f"the temperature is {temperature:g}, {usual}"
         yield Caveat("high_temperature", what, "try --greedy before you change anything else", samples=samples.total)
+    elif hot and "sampling" in run.result.run:
+        what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
+        yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
 
 
 def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:

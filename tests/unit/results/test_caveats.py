@@ -338,3 +338,9 @@ def test_an_episode_whose_task_did_not_fit_has_one_caveat() -> None:
 
 def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
     assert kinds(result(all_right(text="int main() {}"), temperature=None)) == []
+
+
+@pytest.mark.parametrize(("of_run", "own", "expected"), [(2, 0, []), (0.7, 2, [("high_temperature", 10, 20)])])
+def test_a_problems_own_temperature_counts(of_run: float, own: float, expected: list[tuple[str, int, int]]) -> None:
+    problems = [replace(problem, sampling=SamplingOverrides(temperature=own)) for problem in PROBLEMS]
+    assert kinds(result(all_right(outcome=Outcome.WRONG_ANSWER), problems, temperature=of_run)) == expected
