@@ -170,6 +170,8 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _LANGUAGE_FAILURES:
         return None
     language = labelled_language(sample.text, problem.language)
+    if language is Language.BASH and sample.text.count("```") > 2:
+        return None  # it may only show how to run a block that names no language
     return None if language in (problem.language, problem.language.info.close_to) else language
 
 

@@ -344,3 +344,14 @@ def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
 def test_a_problems_own_temperature_counts(of_run: float, own: float, expected: list[tuple[str, int, int]]) -> None:
     problems = [replace(problem, sampling=SamplingOverrides(temperature=own)) for problem in PROBLEMS]
     assert kinds(result(all_right(outcome=Outcome.WRONG_ANSWER), problems, temperature=of_run)) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("```\nint main( {}\n```\nRun it with:\n```bash\ng++ a.cpp\n```", []),
+        ("```bash\necho 1\n```", [("other_language", 1, 1)]),
+    ],
+)
+def test_a_command_beside_an_unlabelled_program_is_no_other_language(text: str, expected: list[Any]) -> None:
+    assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == expected
