@@ -12,7 +12,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
@@ -44,7 +44,7 @@ from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Listener, Note, Waiting, waiting
+from halo_forge.types.events import Event, Listener, Note, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -281,10 +281,17 @@ class PhaseRunner:
         settings.update(model=teacher.model, prompts=plan.trained_on, only=ids, seed=plan.seed_of(1))
         settings.update(prompt_style=style, prompt_revision=plan.settings.prompt_revision)
         settings["stop_after_code"] = plan.stop_after_code and style is PromptStyle.CHAT
+        runner = replace(self, listener=self._tell_of_teacher)
         try:
-            self._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
+            runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
         except ModelError as error:
             raise ModelError(f"--teacher, asked with the student's {style} prompts: {error}") from error
+
+    def _tell_of_teacher(self, event: Event) -> None:
+        """Pass an event on, with advice for the teacher. It does not inherit the student's ``--think-budget``."""
+        if isinstance(event, Note):
+            event = replace(event, text=event.text.replace("add --think-budget ", "add --teacher-option think-budget="))
+        self.listener(event)
 
     def _is_done(self, output: Path) -> bool:
         return is_complete(output) and not self._needs_rejudging(output)

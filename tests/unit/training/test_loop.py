@@ -45,6 +45,7 @@ from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import ignore
 from support.rafting import WRONG, candidate
+from support.running import Events, write_lines, write_problems
 
 PLAN = Plan(
     "m",
@@ -456,3 +457,14 @@ def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
     first.samples.write_text(json.dumps({"run": {"samples": 1}}))
     assert [one.verdict.passed for one in ours.candidates(1)] == [False, True]
     assert [one.verdict.passed for one in ours._unbiased_candidates()] == [False]
+
+
+def test_a_teacher_whose_thinking_is_cut_is_advised_its_own_option(tmp_path: Path) -> None:
+    problems, answers, ids = (tmp_path / name for name in ("p.jsonl", "m.jsonl", "ids"))
+    write_problems("a", str(problems))
+    write_lines(str(answers), [{"problem_id": "a", "text": "<think>Hm", "finish_reason": "length"}])
+    ids.write_text("a\n")
+    events, teacher = Events(), Teacher(f"scripted:{answers}", RunSettings(workers=1, hardware_metrics=False))
+    sampling = replace(runner(replace(PLAN, train_prompts=str(problems)), tmp_path), listener=events)
+    sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, tmp_path / "r.json", None)
+    assert events.alarms[-1].endswith("add --teacher-option think-budget=8192 --fresh")
