@@ -279,3 +279,11 @@ def test_no_empty_thinking_is_added_to_an_answer_that_has_its_own_or_needs_none(
     encoded = read([row], student(template), tmp_path)
     text = "".join(learned(encoded, words))
     assert (text.count("TEXT"), text.count("</think>"), encoded.remarks[Remark.TEXT]) == (2, blocks, 0)
+
+
+def test_a_result_that_the_template_drops_is_refused_without_tools_too(student: Student, tmp_path: Path) -> None:
+    roles = ("user", "assistant", "tool", "assistant")
+    rows = [{"messages": [{"role": role, "content": "text"} for role in roles]}]
+    assert len(read(rows, student("qwen2_5"), tmp_path).examples) == 1
+    with pytest.raises(SampleFileError, match=r"leaves out the result in 'messages\[2\]'"):
+        read(rows, student("phi4"), tmp_path)

@@ -129,6 +129,9 @@ class _Encoder:
             return []
         if self._conversation.tools:
             self._check_tools()
+        has_results = any(message["role"] == "tool" for message in self._messages)
+        if self._tokenizer.has_template and (self._conversation.tools or has_results):
+            self._check_calls_and_results()
         if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
@@ -150,10 +153,12 @@ class _Encoder:
         return plain_example(self._tokenizer, prompt, self._messages[position]["content"])
 
     def _check_tools(self) -> None:
-        """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
         advice = "train a model whose template handles tools, or record episodes with --agent-format text"
         if not shows_tools(self._tokenizer, self._conversation.tools, self._messages[: self._conversation.answers[0]]):
             raise Unlearnable(f"the model's chat template ignores tools; {advice}")
+
+    def _check_calls_and_results(self) -> None:
+        """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
         marked_messages, sentinel_locations = _with_sentinels(self._messages[: self._conversation.answers[-1] + 1])
         text = self._render(marked_messages, is_answered=True)
         for sentinel, meaning in sentinel_locations.items():
