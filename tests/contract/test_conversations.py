@@ -287,3 +287,11 @@ def test_a_result_that_the_template_drops_is_refused_without_tools_too(student: 
     assert len(read(rows, student("qwen2_5"), tmp_path).examples) == 1
     with pytest.raises(SampleFileError, match=r"leaves out the result in 'messages\[2\]'"):
         read(rows, student("phi4"), tmp_path)
+
+
+@pytest.mark.parametrize(("answer", "added"), [('text.split("</think>")', "\n</think>\n\n"), ("Hm.</think>a", "")])
+def test_a_quoted_tag_does_not_end_the_thinking(
+    student: Student, words: Any, tmp_path: Path, answer: str, added: str
+) -> None:
+    encoded = read([{"prompt": "q", "completion": answer}], student("qwen3_5_think"), tmp_path)
+    assert learned(encoded, words) == [f"{added}{answer}<|im_end|>"]

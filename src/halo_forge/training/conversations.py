@@ -18,6 +18,7 @@ from enum import Enum
 from functools import cached_property
 from itertools import chain, pairwise
 
+from halo_forge.answers.extract import strip_reasoning
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
@@ -316,4 +317,5 @@ def _continue_thinking(tag: str, answer: str) -> str:
         return answer
     if thinking.marks_of(answer) == marks:
         return answer.lstrip().removeprefix(marks.start).removeprefix(tag.removeprefix(marks.start))
-    return answer if marks.end in answer else marks.closing + answer
+    ends_thinking = marks.end in answer and strip_reasoning(answer) != answer  # a program may only quote the tag
+    return answer if ends_thinking else marks.closing + answer
