@@ -106,6 +106,6 @@ def test_cut_thinking_is_told_once_and_early(cut_every: int, told: str | None) -
     texts = ["[THINK]hm" if i % cut_every == 0 else "[THINK]hm[/THINK]x =" for i in range(100)]
     samples = [Sample("p", i, text, finish_reason=FinishReason.LENGTH) for i, text in enumerate(texts)]
     events: list[Event] = []
-    assert list(warn_on_truncated_thinking(lambda: iter(samples), SamplingSettings(), events.append)) == samples
+    assert list(warn_on_truncated_thinking(lambda: iter(samples), 512, events.append)) == samples
     assert len(events) == (told is not None)
     assert all(str(told) in str(event) and "--think-budget 8192" in str(event) for event in events)
