@@ -305,7 +305,7 @@ def _filtered(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
-    if samples := run.result.tokens.thinking_cut:
+    if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
         advice = _advice_by_source(run, "allow more with --think-budget", "sample them again with a higher token limit")
@@ -329,9 +329,19 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
 def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn of a temperature at which models write nonsense, which would otherwise look like a low token limit."""
     temperature, samples = run.result.setting("sampling", "temperature"), run.result.samples
-    if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and samples.passed < samples.total:
-        what = f"the temperature is {temperature:g}, and code is usually measured at 1 or less"
+    counts = run.result.problems or {}
+    failing = [problem for problem in run.problems if counts[problem.id].c < counts[problem.id].n]
+    with_own = [problem for problem in failing if problem.sampling.temperature is not None]
+    has_other_failures = len(with_own) < len(failing) if run.problems else samples.passed < samples.total
+    hot = [problem for problem in with_own if (problem.sampling.temperature or 0) > _HIGH_TEMPERATURE]
+
+    usual = "and code is usually measured at 1 or less"
+    if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
+        what = f"the temperature is {temperature:g}, {usual}"
         yield Caveat("high_temperature", what, "try --greedy before you change anything else", samples=samples.total)
+    elif hot and "sampling" in run.result.run:
+        what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
+        yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
 
 
 def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
@@ -375,7 +385,8 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         (Ending.HUNG, "with a hung agent program", "a command of the model may never have ended"),
     ):
         count = agent.endings.get(ending.value)
-        if count is not None and (failed := count.episodes - count.passed):
+        never_started = run.symptoms.prompt_too_long.samples if ending is Ending.CONTEXT_FULL else 0  # has its caveat
+        if count is not None and (failed := count.episodes - count.passed - never_started) > 0:
             what = f"{failed} of {pluralise(agent.episodes, 'episode')} ended {how} and failed"
             yield Caveat(f"agent_{ending}", what, advice, samples=failed)
 
@@ -395,7 +406,8 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
 
     def should_vary(problem: Problem) -> bool:
         override = problem.sampling.temperature
-        return counts[problem.id].n > 1 and (sampling["temperature"] if override is None else override) != 0
+        temperature = sampling["temperature"] if override is None else override  # None if the server chose it
+        return counts[problem.id].n > 1 and bool(temperature)
 
     sampled = [problem for problem in run.problems if should_vary(problem)]
     identical = [problem for problem in sampled if run.symptoms.has_identical_samples(problem)]

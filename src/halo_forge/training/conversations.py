@@ -18,6 +18,7 @@ from enum import Enum
 from functools import cached_property
 from itertools import chain, pairwise
 
+from halo_forge.answers.extract import strip_reasoning
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
@@ -129,6 +130,9 @@ class _Encoder:
             return []
         if self._conversation.tools:
             self._check_tools()
+        has_results = any(message["role"] == "tool" for message in self._messages)
+        if self._tokenizer.has_template and (self._conversation.tools or has_results):
+            self._check_calls_and_results()
         if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
@@ -150,10 +154,12 @@ class _Encoder:
         return plain_example(self._tokenizer, prompt, self._messages[position]["content"])
 
     def _check_tools(self) -> None:
-        """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
         advice = "train a model whose template handles tools, or record episodes with --agent-format text"
         if not shows_tools(self._tokenizer, self._conversation.tools, self._messages[: self._conversation.answers[0]]):
             raise Unlearnable(f"the model's chat template ignores tools; {advice}")
+
+    def _check_calls_and_results(self) -> None:
+        """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
         marked_messages, sentinel_locations = _with_sentinels(self._messages[: self._conversation.answers[-1] + 1])
         text = self._render(marked_messages, is_answered=True)
         for sentinel, meaning in sentinel_locations.items():
@@ -311,4 +317,5 @@ def _continue_thinking(tag: str, answer: str) -> str:
         return answer
     if thinking.marks_of(answer) == marks:
         return answer.lstrip().removeprefix(marks.start).removeprefix(tag.removeprefix(marks.start))
-    return answer if marks.end in answer else marks.closing + answer
+    ends_thinking = marks.end in answer and strip_reasoning(answer) != answer  # a program may only quote the tag
+    return answer if ends_thinking else marks.closing + answer

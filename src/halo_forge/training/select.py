@@ -12,13 +12,14 @@ from __future__ import annotations
 
 import ast
 import hashlib
+import re
 import warnings
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.answers.extract import extract_code, with_answer_language
-from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
+from halo_forge.answers.extract import extract_program, with_answer_language
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.extract.literals import LITERAL, end_of_literal
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
@@ -55,6 +56,7 @@ def reward(verdict: Verdict) -> float:
             return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
+_SPACE = re.compile(r"\s")
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
@@ -68,11 +70,8 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
         return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
     sample = reclassify_completion(problem, sample)
     problem = with_answer_language(problem, sample)
-    if sample.form is SampleForm.COMPLETION:
-        code: str | None = problem.program_of(trim_completion(problem, sample.text))
-    else:
-        code = extract_code(sample.text, problem.language.value, problem.entry_point)
-    return None if code is None else _normalised(code, problem.language)
+    code = extract_program(problem, sample)
+    return _normalised(problem.program_of(code, sample.form), problem.language) if isinstance(code, str) else None
 
 
 def _normalised(code: str, language: Language) -> str:
@@ -99,8 +98,13 @@ def _without_comments(code: str, language: Language) -> str:
         parts.append(code[end : opening.start()])
         end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
         is_comment = opening[0].startswith((language.info.comment, "/*"))
-        parts.append(" " if is_comment else code[opening.start() : end])
+        literal = code[opening.start() : end]
+        parts.append(" " if is_comment else _SPACE.sub(_escaped, literal))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())
+
+
+def _escaped(space: re.Match[str]) -> str:
+    return f"\\u{ord(space[0]):04x}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,7 +311,7 @@ def solved_problems(candidates: Iterable[TrainingCandidate], rules: SelectionRul
 
 
 def is_solved(passed: int, tried: int, rules: SelectionRules) -> bool:
-    return tried >= rules.solved_samples and passed > rules.solved_above * tried
+    return tried >= rules.solved_samples and passed / tried > rules.solved_above
 
 
 def random_key(candidate: TrainingCandidate, seed: int) -> bytes:

@@ -319,3 +319,39 @@ def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     found = summarize(problems, [first], (1,), {**RUN, "tries": 2, "sampling": {"temperature": 0}}, 1)
     (caveat,) = with_tries(found, problems, [(1, first), (2, cut)], None).caveats
     assert "own max_tokens" in caveat.advice
+
+
+def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:
+    cut = {"text": "<think>\n", "finish_reason": FinishReason.LENGTH}
+    samples = all_right(outcome=Outcome.NO_CODE, anomalies=(Anomaly.CONTEXT_FULL,), **cut)
+    assert (kinds(result(samples)), result(samples).tokens.thinking_cut) == ([("context_full", 10, 20)], 20)
+    assert ("only_reasoning", 1, 1) in kinds(result([*samples, judged(PROBLEMS[0], 2, Outcome.NO_CODE, **cut)]))
+
+
+def test_an_episode_whose_task_did_not_fit_has_one_caveat() -> None:
+    full = Episode(AgentFormat.TEXT, "", "", (), Ending.CONTEXT_FULL)
+    too_long = all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.CONTEXT, episode=full)
+    assert kinds(result(too_long)) == [("prompt_too_long", 10, 20)]
+    later = judged(PROBLEMS[0], 2, Outcome.WRONG_ANSWER, episode=replace(full, steps=(Step("ls"),)))
+    assert ("agent_context_full", None, 1) in kinds(result([*too_long, later]))
+
+
+def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
+    assert kinds(result(all_right(text="int main() {}"), temperature=None)) == []
+
+
+@pytest.mark.parametrize(("of_run", "own", "expected"), [(2, 0, []), (0.7, 2, [("high_temperature", 10, 20)])])
+def test_a_problems_own_temperature_counts(of_run: float, own: float, expected: list[tuple[str, int, int]]) -> None:
+    problems = [replace(problem, sampling=SamplingOverrides(temperature=own)) for problem in PROBLEMS]
+    assert kinds(result(all_right(outcome=Outcome.WRONG_ANSWER), problems, temperature=of_run)) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("```\nint main( {}\n```\nRun it with:\n```bash\ng++ a.cpp\n```", []),
+        ("```bash\necho 1\n```", [("other_language", 1, 1)]),
+    ],
+)
+def test_a_command_beside_an_unlabelled_program_is_no_other_language(text: str, expected: list[Any]) -> None:
+    assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == expected

@@ -13,6 +13,7 @@ from halo_forge.training.select import (
     DuplicateFilter,
     SelectionRules,
     TrainingCandidate,
+    is_solved,
     normalised_program,
     random_key,
     select,
@@ -118,3 +119,22 @@ def test_a_split_needs_training_problems_and_test_problems_only_if_it_has_a_shar
 def test_an_overlap_names_the_first_test_problem_with_the_same_wording() -> None:
     tested = [problem("t1", "Add 1.", concept="a"), problem("t2", "Add 2.", concept="b")]
     assert overlap([problem("other", "Sort."), problem("same", "Add 3.", concept="c")], tested) == [("same", "t1")]
+
+
+@pytest.mark.parametrize(
+    ("language", "code"), [(Language.C, 'int main() { puts("*%s*"); }'), (Language.BASH, "echo '*%s*'")]
+)
+def test_spaces_in_a_string_are_no_formatting(language: Language, code: str) -> None:
+    samples = [Sample("p", 0, f"```{language}\n{code % space}\n```") for space in (" ", "  ", "\t")]
+    assert len({normalised_program(Problem("p", "", language), sample) for sample in samples}) == 3
+
+
+def test_the_tests_decide_which_block_is_the_program() -> None:
+    tested = Problem("p", "", Language.PYTHON, tests="assert f() == 1")
+    example = "```python\ndef main():\n    print(input())\n\nmain()\n```"
+    samples = [Sample("p", 0, f"```python\ndef f():\n    return {value}\n```\n{example}") for value in (1, 2)]
+    assert len({normalised_program(tested, sample) for sample in samples}) == 2
+
+
+def test_rounding_does_not_put_a_share_above_itself() -> None:
+    assert [is_solved(passed, 90, SelectionRules(solved_above=0.7)) for passed in (63, 64)] == [False, True]
