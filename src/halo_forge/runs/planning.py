@@ -35,6 +35,7 @@ BYTES_PER_TOKEN = 3  # typical for code; prose has more
 _TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
 _ANSWER_MARGIN = 1.5  # an answer may be longer than the reference, and may explain itself
 _DISK_PER_SAMPLE, _DISK_PER_TOKEN = 2_000, 10  # bytes on disk: for a verdict, and for a token's text and id
+_Try = tuple[str, int]  # a problem's id, and the number of a try, from 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,9 +64,10 @@ class Workload:
         generated = Counter(problem_id for problem_id, _ in stored_keys)
         lengths = [self._prompt_tokens(problem) for problem in self.problems]
         if agent is None:
-            settled = self._settled_tries(RunFiles.of(output), scope, stored)
-            settled.update({(problem_id, 1): done for problem_id, done in generated.items()})  # the first tries
-            bounds = list(self._answer_bounds(lengths, settled))
+            not_needed = Counter({(problem_id, 1): done for problem_id, done in generated.items()})
+            if spec.max_tries > 1 and stored.judged:
+                not_needed.update(self._later_tries_not_needed(RunFiles.of(output), scope))
+            bounds = list(self._answer_bounds(lengths, not_needed))
         else:
             bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
         samples = count * len(self.problems)
@@ -105,29 +107,31 @@ class Workload:
         messages = chat_messages(problem, self.sampling)
         return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
 
-    def _settled_tries(self, files: RunFiles, scope: Scope, stored: StoredProgress) -> Counter[tuple[str, int]]:
-        """For each (problem, try number), how many samples need no such try, because they had it or passed before."""
-        settled, max_tries = Counter[tuple[str, int]](), self.spec.max_tries
-        if max_tries == 1 or not stored.judged:
-            return settled
-        first = scope.of(intact_lines(files.samples, decode_judged))
-        reopened = set()  # --retry-refused generates a refused try again, and all after it
+    def _later_tries_not_needed(self, files: RunFiles, scope: Scope) -> Iterator[_Try]:
+        """Yield a later try once for each sample that does not need it: the try is stored, or an earlier one passed."""
+        spec = self.spec
+        first_tries = scope.of(intact_lines(files.samples, decode_judged))
+        refused = set()  # --retry-refused generates a refused try again, and all after it
         with contextlib.suppress(SampleFileError):  # the run repairs a damaged try; until then, the bound is higher
-            for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
-                if self.spec.retry_refused and is_refused(judged.sample):
-                    reopened.add(judged.sample.key)
-                last = max_tries if judged.verdict.passed else number  # a pass settles all later tries too
-                if judged.sample.error is None and judged.sample.key not in reopened:
-                    settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
-        return settled
+            for number, judged in read_tries(files, spec.feedback_kind, spec.max_tries, first_tries):
+                sample = judged.sample
+                if spec.retry_refused and is_refused(sample):
+                    refused.add(sample.key)
+                if sample.error is not None or sample.key in refused:
+                    continue  # this try will be generated again
 
-    def _answer_bounds(self, lengths: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:
+                if number > 1:
+                    yield sample.problem_id, number
+                if judged.verdict.passed:
+                    yield from ((sample.problem_id, later) for later in range(number + 1, spec.max_tries + 1))
+
+    def _answer_bounds(self, lengths: Sequence[int], not_needed: Counter[_Try]) -> Iterator[TokenUpperBound]:
         """A bound for each try of each problem. It is reached if every answer is wrong and of maximum length."""
         for problem, prompt in zip(self.problems, lengths, strict=True):
             answer_tokens = self.sampling.of(problem).max_total_tokens
             history_tokens = answer_tokens + feedback.MAX_BYTES // BYTES_PER_TOKEN
             for number in range(1, self.spec.max_tries + 1):
-                left = max(0, self.spec.samples_each - settled[problem.id, number])
+                left = max(0, self.spec.samples_each - not_needed[problem.id, number])
                 if left and callable(self.spec.model):  # the token limit does not apply to a model function
                     yield TokenUpperBound(None, None, None)
                 else:
