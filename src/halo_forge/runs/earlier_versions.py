@@ -83,16 +83,18 @@ def _match_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: M
 def _earlier_variants(problem: Problem) -> Iterator[Problem]:
     """Yield the problem, and each variant that an earlier version may have read from the same record.
 
-    Earlier versions kept carriage returns and the space after a comma in table cells, and ignored a column
-    ``Language``. They took no language from the prompt or the verifier.
+    Only the fields that `prompt_hash` covers matter, so a variant needs no tests.
     """
     yield problem
-    if problem.language_is_inferred:
+    if problem.language_is_inferred:  # earlier versions took no language from the prompt or the verifier
         yield replace(problem, language=Language.CPP if problem.tests is None else Language.PYTHON)
+
+    # In the cells of a table, they kept carriage returns and the space after a comma.
     for prompt in dict.fromkeys((problem.prompt, problem.prompt.replace("\n", "\r\n"), f" {problem.prompt}")):
         yield replace(problem, prompt=prompt)
+        # If they overlooked the record's other columns, fields such as `stop` and `sampling` had their defaults.
         yield Problem(problem.id, prompt, problem.language)
-        yield Problem(problem.id, prompt, Language.CPP)
+        yield Problem(problem.id, prompt, Language.CPP)  # the default, if they overlooked a column `Language` too
 
 
 def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
