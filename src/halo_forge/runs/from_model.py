@@ -420,19 +420,17 @@ class FromModel:
         return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_flags()}
 
     def _model_identity(self) -> JSONObject:
-        info = {key: value for key, value in self._model_facts().items() if key not in ("source", "size_bytes")}
-        return info | self._prompt_identity()
+        return {key: value for key, value in self._model_facts().items() if key not in ("source", "size_bytes")}
 
     def _model_facts(self) -> JSONObject:
         facts = asdict(self._engine.info)
         if self._solver.agent is not None:  # the output of its commands varies
             facts["deterministic"] = False
-        stages = list(facts.pop("stages"))
-        return facts | ({"stages": stages} if stages else {})
-
-    def _prompt_identity(self) -> JSONObject:
-        choice = prompt_choice(self._engine)
-        return {} if choice is None else {"prompt_style": choice.style.value, "thinking": choice.thinking}
+        if stages := facts.pop("stages"):
+            facts["stages"] = list(stages)
+        if (choice := prompt_choice(self._engine)) is not None:
+            facts |= {"prompt_style": choice.style.value, "thinking": choice.thinking}
+        return facts
 
     def _prompt_flags(self) -> JSONObject:
         agent = self._solver.agent
@@ -591,12 +589,8 @@ class FromModel:
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
-        return (
-            self._model_facts()
-            | {"name": self._name, "size_bytes": self._size_bytes}
-            | self._prompt_identity()
-            | {key: stored[key] for key in identity.ACCUMULATED_KEYS if key in stored}
-        )
+        of_all_sessions = {key: stored[key] for key in identity.ACCUMULATED_KEYS if key in stored}
+        return {**self._model_facts(), "name": self._name, "size_bytes": self._size_bytes, **of_all_sessions}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """Yield one JSON object per judged sample for ``--results-jsonl``: its problem id, text and verdict."""
