@@ -100,7 +100,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 source.wanted,
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
-                measured=read_hardware_sessions(store) if covers_whole_run else (),
+                measured=read_hardware_sessions(store.files) if covers_whole_run else (),
                 earlier_times=earlier_times(store.identity) if covers_whole_run else (),
                 load_s=load_time(store.identity) if covers_whole_run else None,
             )

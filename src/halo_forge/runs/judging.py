@@ -23,7 +23,7 @@ from halo_forge.runs.identity import with_tiers
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
-from halo_forge.store import GeneratedSample, RunStore
+from halo_forge.store import GeneratedSample, RunFiles, RunStore
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
@@ -243,9 +243,9 @@ def measure_hardware(store: RunStore, *, enabled: bool) -> AbstractContextManage
     return measure(find_devices, store.session, lambda session: store.write_hardware(encode_session(session)))
 
 
-def read_hardware_sessions(store: RunStore) -> list[Session]:
+def read_hardware_sessions(files: RunFiles) -> list[Session]:
     """The hardware measurements of all sessions of a run. Unreadable ones are skipped."""
-    return list(intact_lines(store.files.hardware, lambda line: decode_session(decode_line(line))))
+    return list(intact_lines(files.hardware, lambda line: decode_session(decode_line(line))))
 
 
 def judge_all(

@@ -19,7 +19,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import parse_stored
 from halo_forge.results import load_results
-from halo_forge.results.hardware.session import decode_session, encode_session
+from halo_forge.results.hardware.session import encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
@@ -91,9 +91,8 @@ class _ShardResult:
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:
         """Copy this shard's judged samples into the merged run `store`, and if `timed` their times and hardware."""
-        sessions = intact_lines(self.files.hardware, lambda line: decode_session(decode_line(line)))
-        hardware = map(encode_session, sessions) if timed and self.result.hardware is not None else ()
-        store.add_run(self.scope.of(read_samples_file(self.files.samples), timed=timed), hardware)
+        sessions = read_hardware_sessions(self.files) if timed and self.result.hardware is not None else []
+        store.add_run(self.scope.of(read_samples_file(self.files.samples), timed=timed), map(encode_session, sessions))
 
         first_tries = self.scope.of(read_samples_file(self.files.samples))
         all_tries = read_tries(self.files, self.result.feedback, self.result.max_tries, first_tries)
@@ -150,7 +149,7 @@ def merge(
             sum(shard.result.samples.total + shard.result.unscored for shard in shards),
             metrics=[Metric.parse(name) for name in shards[0].result.metrics],
             prices=prices,
-            measured=read_hardware_sessions(store),
+            measured=read_hardware_sessions(files),
             load_s=load_time(identity) if is_timed else None,
         )
         result = add_tries(result, problems, store, prices)

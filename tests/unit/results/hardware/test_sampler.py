@@ -103,18 +103,18 @@ def test_sessions_are_kept_with_the_run(tmp_path: Path) -> None:
     sessions = [looked_at([listed([])], (), number) for number in (0, 1)]
     sessions = [Session(one.number, True, (), ()) for one in sessions]
     with RunStore.open(output, {"a": 1}) as store:
-        assert read_hardware_sessions(store) == []
+        assert read_hardware_sessions(store.files) == []
         store.add_generated(Sample("p", 0, "text"), Times())  # a run without samples keeps no measurements
         store.write_hardware(encode_session(Session(0, False, (), ())))
         store.write_hardware(encode_session(sessions[0]))
-        assert read_hardware_sessions(store) == sessions[:1]
+        assert read_hardware_sessions(store.files) == sessions[:1]
     with RunStore.open(output, {"a": 1}) as store:
         store.write_hardware(encode_session(sessions[1]))
-        assert read_hardware_sessions(store) == sessions
+        assert read_hardware_sessions(store.files) == sessions
     with pytest.raises(ValueError, match="closed"):
         store.write_hardware({})
     with RunStore.open(output, {"a": 2}, fresh=True) as store:
-        assert read_hardware_sessions(store) == []
+        assert read_hardware_sessions(store.files) == []
     assert (tmp_path / "x.hardware.jsonl.old-1").exists()
 
 
@@ -123,6 +123,6 @@ def test_damaged_lines_count_as_not_measured(tmp_path: Path) -> None:
     with RunStore.open(tmp_path / "x.json", {"a": 1}) as store:
         lines = ["{", "[1]", '{"session": 1}', json.dumps(encode_session(good)), "[" * 100_000]
         store.files.hardware.write_text("\n".join(lines) + "\n")
-        assert read_hardware_sessions(store) == [good]
+        assert read_hardware_sessions(store.files) == [good]
         store.files.hardware.write_bytes(b"\xff\xfe")
-        assert read_hardware_sessions(store) == []
+        assert read_hardware_sessions(store.files) == []
