@@ -53,7 +53,8 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     context = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
     with context as judging:
         check_outputs(spec, source.output, chosen)
-        source.check_without_judging({**judging.identity(), **chosen.shard_settings}, judging)
+        settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
+        source.resumption(settings, judging.problems).check()
         problems = [problem for problem in judging.problems.problems if problem.id in answered]
         run = source.plan(sum(problem.fault is None for problem in problems))
         return _add_judging_set_up(run, problems, spec, judging)

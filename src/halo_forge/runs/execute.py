@@ -70,7 +70,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
         outputs = Outputs.declared(spec, source.output, judging.problems.problems)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
-        with source.open_store(settings, judging, counts.resumed) as store:
+        with source.resumption(settings, judging.problems).open(counts.resumed, listener) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = quotas is not None or _is_whole_run(store, source.scope, listener)
             has_unjudged = quotas is not None or counts.already_judged < counts.total

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import SampleFileError
-from halo_forge.problems.base import inferred_languages
+from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.samples import count_samples, raw_samples, read_samples
 from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.counts import Counts
@@ -20,14 +20,14 @@ from halo_forge.runs.identity import as_object, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
-from halo_forge.runs.resume import check_resumable, open_run
+from halo_forge.runs.resume import Resumption
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
-from halo_forge.store.resume import OnVerdict, peek
+from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
@@ -91,15 +91,21 @@ class FromFile:
         described = {"name": self._name, "sha256": self._counted_samples.sha256, "samples": self.total}
         return {"model": None, "samples_file": described}
 
-    def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
-        """Create the stored run, or resume it. Samples may have been added to the file since, but not changed."""
-        identity, spec, differences = self._store_arguments(settings, judging)
-        return open_run(self.output, identity, spec, judging.problems, on_verdict, self._listener, differences)
-
-    def check_without_judging(self, judging_settings: JSONObject, judging: Judging) -> None:
-        """Raise the error that `open_store` would raise. Nothing is written."""
-        identity, spec, differences = self._store_arguments({**self.settings(), **judging_settings}, judging)
-        check_resumable(self.output, identity, spec, judging.problems, differences)
+    def resumption(self, settings: JSONObject, problems: ProblemSet) -> Resumption:
+        """The request to start or resume the run. Samples may have been added to the file since, but not changed."""
+        identity = stored_settings(settings, problems)
+        # The count of samples is only valid for these problems, so their hash is stored with it.
+        identity["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
+        # A session compares only the selected problems with the file, so other problems need a new comparison too.
+        may_differ = self._stored_file and self._stored_count is None
+        changed = changed_sample(self._path, self._selection, self._files.samples) if may_differ else None
+        if changed is None:
+            return Resumption.of(self.output, identity, self._spec, problems)
+        if self._has_old_format and self._stored_file.get("sha256") == self._counted_samples.sha256:  # it was misread
+            return Resumption.of(self.output, identity, self._spec.model_copy(update={"fresh": True}), problems)
+        problem_id, index = changed
+        change = f"samples_file: sample {index} of '{problem_id}' has changed"
+        return Resumption.of(self.output, identity, self._spec, problems, (change,))
 
     def plan(self, problems: int) -> RunPlan:
         """The plan for judging the samples. `problems` is the number of answered problems that can be judged."""
@@ -120,21 +126,6 @@ class FromFile:
             samples_file=self._path,
             inferred_languages=inferred_languages(self._problems.problems),
         )
-
-    def _store_arguments(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, RunSpec, tuple[str, ...]]:
-        """The identity and spec for `open_run`, and messages on how the samples file differs from the stored run's."""
-        identity = stored_settings(settings, judging.problems)
-        # The count of samples is only valid for these problems, so their hash is stored with it.
-        identity["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
-        # A session compares only the selected problems with the file, so other problems need a new comparison too.
-        may_differ = self._stored_file and self._stored_count is None
-        changed = changed_sample(self._path, self._selection, self._files.samples) if may_differ else None
-        if changed is None:
-            return identity, self._spec, ()
-        if self._has_old_format and self._stored_file.get("sha256") == self._counted_samples.sha256:  # it was misread
-            return identity, self._spec.model_copy(update={"fresh": True}), ()
-        problem_id, index = changed
-        return identity, self._spec, (f"samples_file: sample {index} of '{problem_id}' has changed",)
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:

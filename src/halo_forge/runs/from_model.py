@@ -64,14 +64,7 @@ from halo_forge.runs.learned import learned_by, learned_caveats
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import (
-    FINGERPRINT,
-    check_resumable,
-    check_weights,
-    open_run,
-    started_run,
-    stored_prompt_revision,
-)
+from halo_forge.runs.resume import FINGERPRINT, Resumption, check_weights, started_run, stored_prompt_revision
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.runs.tries import LaterTries
@@ -81,7 +74,7 @@ from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
-from halo_forge.store.resume import OnVerdict, Quota, StoredProgress, peek
+from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Caveat, JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
@@ -149,7 +142,7 @@ class FromModel:
             self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
 
     def check(self, output: Path) -> JSONObject:
-        """Run the checks of `open` and `open_store` that need no loaded model, so that a caller can fail early.
+        """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.
 
         Returns the sampling settings, as far as they are known without the model.
         """
@@ -285,12 +278,11 @@ class FromModel:
         return contextlib.nullcontext()
 
     def check_without_generating(self, judging_settings: JSONObject, judging: Judging) -> None:
-        """Run the checks of `open_store` and `work`, or only those of `check` if the model is not open."""
+        """Run the checks of `resumption` and `work`, or only those of `check` if the model is not open."""
         if not self._is_open:
             self.check(self.output)
             return
-        requested, changes = self._stored_settings({**self.settings(), **judging_settings}, judging)
-        check_resumable(self.output, requested, self._spec, judging.problems, changes)
+        self.resumption({**self.settings(), **judging_settings}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
     def workload(self, problems: ProblemSet) -> Workload:
@@ -440,25 +432,20 @@ class FromModel:
         agent = self._solver.agent
         return self._sampling.identity() if agent is None else self._sampling.identity(agent=agent.identity())
 
-    def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
-        """Create the stored run, or resume it."""
-        requested, changes = self._stored_settings(settings, judging)
-        return open_run(self.output, requested, self._spec, judging.problems, on_verdict, self._listener, changes)
-
-    def _stored_settings(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, tuple[str, ...]]:
-        """The run's identity, and how a server's weights differ from those of the stored run."""
-        requested = identity.stored_settings(settings, judging.problems)
+    def resumption(self, settings: JSONObject, problems: ProblemSet) -> Resumption:
+        """The request to start or resume the run with these settings. A server must still have the same weights."""
+        requested = identity.stored_settings(settings, problems)
         stored = {} if self._spec.fresh else started_run(RunFiles.of(self.output))
         if self._gguf_file is not None:
             requested = with_earlier_model_hash(requested, stored, self._gguf_file)
-        if not isinstance(self._engine, ServesWeights):
-            return requested, ()
 
-        requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
-        changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
+        changes: tuple[str, ...] = ()
+        if isinstance(self._engine, ServesWeights):
+            requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
+            changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
         if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
-            return requested, ()  # rejudging alone needs no model
-        return requested, changes
+            changes = ()  # rejudging alone needs no model
+        return Resumption.of(self.output, requested, self._spec, problems, changes)
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:

@@ -41,56 +41,6 @@ from halo_forge.version import PROMPT_REVISION
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
 
 
-def open_run(
-    output: Path,
-    identity: JSONObject,
-    spec: RunSpec,
-    problems: ProblemSet,
-    on_verdict: OnVerdict,
-    listener: Listener,
-    other_differences: tuple[str, ...] = (),
-) -> RunStore:
-    """Start the run whose result file is `output`, or resume it.
-
-    Args:
-        problems: the problems as they are judged now.
-        other_differences: further differences from the stored run, which the caller has found.
-
-    Raises:
-        StoreError: `output` belongs to a run with other settings, or cannot be written.
-    """
-    resumption = _Resumption.of(output, spec, problems, other_differences)
-    raises_step_limit = step_limit.raises_limit(resumption.stored, spec)
-    store = RunStore.open(
-        output,
-        identity,
-        fresh=resumption.starts_over,
-        rejudge=resumption.rejudges,
-        renamed={} if resumption.earlier is None else resumption.earlier.renamed,
-        retry_refused=spec.retry_refused,
-        continues=step_limit.ended_at_limit if raises_step_limit else None,
-        on_verdict=on_verdict,
-        reconcile=resumption.reconcile,
-    )
-    if resumption.corrects_problems:
-        listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
-    if raises_step_limit:
-        limits = f"from {step_limit.step_limit(resumption.stored)} to {spec.max_steps}"
-        listener(Note(f"the step limit rises {limits}: the episodes that reached it continue, and the others are kept"))
-    return store
-
-
-def check_resumable(
-    output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, other_differences: tuple[str, ...] = ()
-) -> None:
-    """Raise the error that `open_run` would raise for a stored run with other settings. Nothing is written."""
-    resumption = _Resumption.of(output, spec, problems, other_differences)
-    if not resumption.starts_over:
-        as_stored = json.loads(encode_document(identity))  # with lists instead of tuples
-        with store_errors(output):
-            resumed_identity(RunFiles.of(output), as_stored, resumption.reconcile)
-
-
 def started_run(files: RunFiles) -> JSONObject:
     """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
     with store_errors(files.result):
@@ -129,21 +79,60 @@ def check_weights(stored: JSONObject, fingerprint: JSONObject) -> tuple[tuple[st
 
 
 @dataclass(frozen=True, slots=True)
-class _Resumption:
-    """The request to resume a stored run."""
+class Resumption:
+    """The request to resume the run whose result file is `output`, or to start it if there is none.
 
+    Attributes:
+        identity: the requested identity.
+        stored: the stored identity, as read before the run is locked.
+        earlier: the stored problems, if an earlier version stored them.
+        other_differences: further differences from the stored run, which the caller has found.
+    """
+
+    output: Path
+    identity: JSONObject
     spec: RunSpec
-    stored: JSONObject | None  # the identity, as read before the run is locked
-    earlier: EarlierProblems | None  # the stored problems, if an earlier version stored them
+    stored: JSONObject | None
+    earlier: EarlierProblems | None
     other_differences: tuple[str, ...]
 
     @classmethod
-    def of(cls, output: Path, spec: RunSpec, problems: ProblemSet, other_differences: tuple[str, ...]) -> _Resumption:
+    def of(
+        cls, output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, changes: tuple[str, ...] = ()
+    ) -> Resumption:
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
             stored = None if spec.fresh else read_identity(files)
-            return cls(spec, stored, earlier_problems(files, stored, problems, spec), other_differences)
+            return cls(output, identity, spec, stored, earlier_problems(files, stored, problems, spec), changes)
+
+    def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
+        """Start or resume the run. Raises `StoreError` if the stored run has other settings, or cannot be written."""
+        raises_limit = step_limit.raises_limit(self.stored, self.spec)
+        store = RunStore.open(
+            self.output,
+            self.identity,
+            fresh=self.starts_over,
+            rejudge=self.rejudges,
+            renamed={} if self.earlier is None else self.earlier.renamed,
+            retry_refused=self.spec.retry_refused,
+            continues=step_limit.ended_at_limit if raises_limit else None,
+            on_verdict=on_verdict,
+            reconcile=self.reconcile,
+        )
+        if self.corrects_problems:
+            listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
+        if raises_limit:
+            rise = f"the step limit rises from {step_limit.step_limit(self.stored)} to {self.spec.max_steps}"
+            listener(Note(f"{rise}: the episodes that reached it continue, and the others are kept"))
+        return store
+
+    def check(self) -> None:
+        """Raise the error that `open` would raise for a stored run with other settings. Nothing is written."""
+        if not self.starts_over:
+            as_stored = json.loads(encode_document(self.identity))  # with lists instead of tuples
+            with store_errors(self.output):
+                resumed_identity(RunFiles.of(self.output), as_stored, self.reconcile)
 
     @property
     def starts_over(self) -> bool:

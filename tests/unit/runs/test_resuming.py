@@ -17,7 +17,7 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
-from halo_forge.runs.resume import check_resumable, check_weights, open_run, started_run, stored_prompt_revision
+from halo_forge.runs.resume import Resumption, check_weights, started_run, stored_prompt_revision
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
 from halo_forge.types.events import Note
@@ -46,8 +46,9 @@ def store_run(stored: JSONObject, name: str = "a") -> None:
 
 def resumed(problems: ProblemSet, changes: JSONObject | None = None, **settings: Any) -> tuple[RunStore, list[str]]:
     events, requested = Events(), identity_of(problems, **changes or {})
-    check_resumable(FILES.result, requested, spec(**settings), problems)
-    with open_run(FILES.result, requested, spec(**settings), problems, lambda *_: None, events) as store:
+    resumption = Resumption.of(FILES.result, requested, spec(**settings), problems)
+    resumption.check()
+    with resumption.open(lambda *_: None, events) as store:
         assert store.identity == read_json("r.run.json")
         return store, events.notes
 
