@@ -41,7 +41,7 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
     with source.preview(can_open=download is None):
         judging = source.drop_oversized_problems(judging, dry_run=True)
         check_outputs(spec, source.output, chosen)
-        source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
+        source.check_without_generating(judging)
         run = source.plan(judging.problems)
     run = with_downloads(run, [] if download is None else [download])
     return _add_judging_set_up(run, judging.problems.problems, spec, judging)
@@ -53,8 +53,7 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     context = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
     with context as judging:
         check_outputs(spec, source.output, chosen)
-        settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
-        source.resumption(settings, judging.problems).check()
+        source.resumption({**source.settings(), **judging.identity()}, judging.problems).check()
         problems = [problem for problem in judging.problems.problems if problem.id in answered]
         run = source.plan(sum(problem.fault is None for problem in problems))
         return _add_judging_set_up(run, problems, spec, judging)

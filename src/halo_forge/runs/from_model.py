@@ -277,12 +277,12 @@ class FromModel:
         self.output = self._result_file()
         return contextlib.nullcontext()
 
-    def check_without_generating(self, judging_settings: JSONObject, judging: Judging) -> None:
+    def check_without_generating(self, judging: Judging) -> None:
         """Run the checks of `resumption` and `work`, or only those of `check` if the model is not open."""
         if not self._is_open:
             self.check(self.output)
             return
-        self.resumption({**self.settings(), **judging_settings}, judging.problems).check()
+        self.resumption({**self.settings(), **judging.identity()}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
     def workload(self, problems: ProblemSet) -> Workload:
