@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator
+from pydantic import AfterValidator, BeforeValidator
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
@@ -27,7 +27,7 @@ from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.directories import is_hub_id
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.fields import STRICT, Characters, Text, checked
+from halo_forge.problems.fields import Characters, StrictRecord, Text, checked
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.rows import has_tests
 from halo_forge.training.conversations import (
@@ -80,29 +80,23 @@ def _refuse_function_call(value: object) -> None:
 _Object = Annotated[dict[str, Any], BeforeValidator(parse_if_json), AfterValidator(_validate_unicode)]
 
 
-class FunctionRecord(BaseModel):
+class FunctionRecord(StrictRecord):
     """The tool that a call names, and its arguments."""
-
-    model_config = STRICT
 
     name: Text
     arguments: _Object
 
 
-class CallRecord(BaseModel):
+class CallRecord(StrictRecord):
     """One tool call."""
-
-    model_config = STRICT
 
     id: Characters | None = None
     type: Literal["function"] = "function"
     function: FunctionRecord
 
 
-class MessageRecord(BaseModel):
+class MessageRecord(StrictRecord):
     """One message of a conversation. Servers and data sets have three names for its thinking."""
-
-    model_config = STRICT
 
     role: Annotated[str, AfterValidator(_validate_role)]
     content: Characters
@@ -127,20 +121,16 @@ class MessageRecord(BaseModel):
         return message
 
 
-class TextsRecord(BaseModel):
+class TextsRecord(StrictRecord):
     """A line with one answer, or with a text."""
-
-    model_config = STRICT
 
     prompt: Text = ""
     completion: Text = ""
     text: Text = ""
 
 
-class ConversationRecord(BaseModel):
+class ConversationRecord(StrictRecord):
     """A line with a conversation."""
-
-    model_config = STRICT
 
     messages: list[MessageRecord]
     tools: Annotated[list[_Object] | None, BeforeValidator(lambda tools: parse_if_json(tools) or None)] = None
