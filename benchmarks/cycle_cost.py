@@ -8,7 +8,6 @@ from __future__ import annotations
 import sys
 import tempfile
 import threading
-from contextlib import nullcontext
 from itertools import pairwise
 from pathlib import Path
 
@@ -36,7 +35,7 @@ def main(model: Path) -> None:
         if isinstance(event, Waiting | Done):
             starts.append((event.title if isinstance(event, Waiting) else "end", cpu_s()))
 
-    trainer = Trainer(1, threading.Event(), TrainingProgress(listen), lambda _: nullcontext())
+    trainer = Trainer(1, threading.Event(), TrainingProgress(listen))
     with tempfile.TemporaryDirectory() as folder:
         paths = CyclePaths(Path(folder))
         write_examples(paths.examples, examples)

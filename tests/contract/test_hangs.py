@@ -7,7 +7,7 @@ import re
 import sys
 import threading
 import time
-from contextlib import closing, nullcontext
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -81,7 +81,7 @@ def test_a_trainer_that_hangs(stage: str, tmp_path: Path, monkeypatch: pytest.Mo
     announce = "" if stage.startswith("starting") else f"""print('{{"stage": "{stage}"}}', flush=True)"""
     write(tmp_path / "trainer", f"{announce}\n{HANG}")
     monkeypatch.setattr(child, "python_module", lambda *_: [str(tmp_path / "trainer")])
-    trainer = Trainer(1, NEVER, TrainingProgress(lambda event: None), lambda path: nullcontext())
+    trainer = Trainer(1, NEVER, TrainingProgress(lambda event: None))
     with pytest.raises(TrainingError, match=f"^while {stage}, the process that trains .*{ENDED}"):
         trainer.train(tmp_path, CyclePaths(tmp_path / "cycle"), TrainSettings())
 

@@ -10,7 +10,6 @@ import shutil
 import string
 import threading
 from collections.abc import Callable
-from contextlib import nullcontext
 from dataclasses import replace
 from importlib.resources import files
 from itertools import product
@@ -635,7 +634,7 @@ def by_process(base: Path) -> Train:
         place, watcher = CyclePaths(base.with_name("cycle_1")), Watcher()
         place.root.mkdir(exist_ok=True)
         write_examples(place.examples, examples)
-        Trainer(1, threading.Event(), watcher, lambda path: nullcontext()).train(base, place, settings)
+        Trainer(1, threading.Event(), watcher).train(base, place, settings)
         return place, watcher
 
     return do

@@ -58,7 +58,7 @@ def check_installed() -> None:
     require_training_packages(PACKAGES, "training needs")
 
 
-def measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[None]:
+def _measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[None]:
     """Measure hardware use until the context ends, and write the measurements to `path`, replacing earlier ones."""
     path.unlink(missing_ok=True)
     if not enabled:
@@ -76,7 +76,7 @@ class Trainer:
 
     Attributes:
         processes: number of training processes, one for each GPU (accelerate starts several; that is untested).
-        measuring: a context manager for the training, called with the file for the hardware measurements.
+        hardware_metrics: whether the use of the hardware is measured. That of a trial never is.
         load_tokenizer: loads the encoder of the examples. Its style of prompts is stored with the trained model.
         unpacked_from: the GGUF file that the base model was converted from, if any.
     """
@@ -84,7 +84,7 @@ class Trainer:
     processes: int
     cancel: threading.Event
     progress: TrainingProgress
-    measuring: Callable[[Path], AbstractContextManager[None]]
+    hardware_metrics: bool = False
     load_tokenizer: Callable[[], PromptTokenizer] | None = None
     unpacked_from: Path | None = None
 
@@ -117,7 +117,7 @@ class Trainer:
         work.mkdir(parents=True, exist_ok=True)
         job = Job(base, paths.examples, work, settings, self.processes, trial)
         resumed = Checkpoints(job).latest() if (work / CHECKPOINTS).exists() else None
-        with paths.log.open("w+b") as log, self.measuring(paths.energy):
+        with paths.log.open("w+b") as log, _measure_training(paths.energy, enabled=self.hardware_metrics and not trial):
             self._run(job, log.fileno(), paths.log)
         if resumed is not None:
             paths.energy.unlink(missing_ok=True)  # it covers only the steps after the checkpoint

@@ -10,7 +10,6 @@ import os
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
 from itertools import groupby, islice
 from pathlib import Path
 
@@ -39,7 +38,7 @@ from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.held_out import without_own_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
 from halo_forge.training.outputs import model_folders, training_outputs
-from halo_forge.training.phases import Trainer, check_installed, measure_training
+from halo_forge.training.phases import Trainer, check_installed
 from halo_forge.training.plan import PLAN, CyclePaths
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.references import passing_references
@@ -137,10 +136,8 @@ def _train(
     settings = spec.train_settings(spec.seed)
     settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
 
-    measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    trainer = Trainer(
-        spec.train_gpus, cancel, TrainingProgress(listener), measuring, lambda: tokenizer, gguf_file(source)
-    )
+    progress = TrainingProgress(listener)
+    trainer = Trainer(spec.train_gpus, cancel, progress, spec.hardware_metrics, lambda: tokenizer, gguf_file(source))
     disk = DiskNeeds(trainings=1, model=model_bytes(base))
     disk.check(paths.root)
     listener(Note("trying a step of training"))

@@ -9,7 +9,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -51,7 +51,7 @@ def try_training(
         write_examples(paths.examples, [example] * settings.batch)
         started = time.monotonic()
         try:
-            replace(trainer, measuring=lambda _: nullcontext()).train(base, paths, settings, trial=True)
+            trainer.train(base, paths, settings, trial=True)
         except TrainingError as error:
             last_log_line = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
             raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted

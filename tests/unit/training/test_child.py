@@ -8,7 +8,6 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
 import pytest
@@ -152,12 +151,13 @@ def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
         checkpoints = Checkpoints(Job(tmp_path, paths.examples, paths.work, TrainSettings()))
         (checkpoints.folder / "checkpoint-5").mkdir(parents=True)
         checkpoints.commit(Checkpoint(checkpoints.folder / "checkpoint-5", (), None, earlier_s))
-    writes_its_files = ["touch", *(str(paths.work / name) for name in (ADAPTER, FINAL_MODEL, FIGURES))]
+    writes_its_files = [
+        "touch",
+        *(str(paths.work / name) for name in (ADAPTER, FINAL_MODEL, FIGURES)),
+        str(paths.energy),
+    ]
     monkeypatch.setattr(child, "python_module", lambda *_: ["/usr/bin/env", *writes_its_files])
 
-    def measuring(file: Path) -> AbstractContextManager[None]:
-        return nullcontext(file.touch())
-
-    seconds = Trainer(1, threading.Event(), TrainingProgress(ignore), measuring).train(tmp_path, paths, TrainSettings())
+    seconds = Trainer(1, threading.Event(), TrainingProgress(ignore)).train(tmp_path, paths, TrainSettings())
     assert paths.energy.exists() != is_resumed
     assert (seconds >= earlier_s) == is_resumed

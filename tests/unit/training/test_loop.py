@@ -67,7 +67,7 @@ PLAN = Plan(
 def runner(plan: Plan, tmp_path: Path) -> PhaseRunner:
     watcher = TrainingProgress(ignore)
     cancel = threading.Event()
-    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), ignore)
+    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher), ignore)
 
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:

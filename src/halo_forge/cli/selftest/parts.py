@@ -11,7 +11,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from importlib.metadata import PackageNotFoundError, version
@@ -184,7 +184,7 @@ class SelfTest:
                 self.listener(event)
 
         progress = TrainingProgress(on_event)
-        trainer = Trainer(processes=1, cancel=self.cancel, progress=progress, measuring=lambda _: nullcontext())
+        trainer = Trainer(processes=1, cancel=self.cancel, progress=progress)
         with waiting(self.listener, "training"):
             trainer.train(self.folder / "tiny", paths, _TRAINING)
         self._record_leftovers("the training", pids=[])

@@ -48,14 +48,7 @@ from halo_forge.training.held_out import (
     without_own_tests,
 )
 from halo_forge.training.outputs import model_folders, raft_outputs
-from halo_forge.training.phases import (
-    FOR_OTHER_LANGUAGE,
-    PhaseRunner,
-    Trainer,
-    check_installed,
-    measure_training,
-    missing_packages,
-)
+from halo_forge.training.phases import FOR_OTHER_LANGUAGE, PhaseRunner, Trainer, check_installed, missing_packages
 from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
@@ -251,8 +244,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     progress = TrainingProgress(listener)
-    measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, unpacked_from=gguf_file(source))
+    trainer = Trainer(plan.processes, cancel, progress, spec.hardware_metrics, tokenizer, gguf_file(source))
     planned = preview(setup)
     notes = preflight(setup, planned, trainer, listener)
 
