@@ -39,7 +39,7 @@ from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainingStep, TrainSettings, memory_advice
-from halo_forge.training.plan import CyclePaths, Plan, Sampling
+from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher
@@ -199,24 +199,21 @@ def k_values(samples: int) -> list[int]:
 
 @dataclass(frozen=True, slots=True)
 class PhaseRunner:
-    """Runs the sampling phases of a plan, and holds the objects that all phases share.
+    """Runs the sampling phases of a plan.
 
     Attributes:
         rejudges_earlier: whether samples that an earlier halo-forge version stored are judged again.
         as_gguf: a context manager that converts a model to a temporary GGUF file. Set only if the agent calls tools.
-        base_results: the results of the phases that may sample the base model.
         base_name: the name to record for the base model, whose directory name may be a hash.
         allow_in_process: whether a pass in the answer's process is enough for a sample to be learned.
     """
 
     plan: Plan
+    paths: RunPaths
     cancel: threading.Event
-    progress: TrainingProgress
-    trainer: Trainer
     listener: Listener
     rejudges_earlier: bool = False
     as_gguf: Callable[[Path], AbstractContextManager[Path]] | None = None
-    base_results: Sequence[Path] = ()
     base_name: str | None = None
     allow_in_process: bool = False
 
@@ -267,7 +264,10 @@ class PhaseRunner:
 
     def _has_fallen_back(self) -> bool:
         """Whether no faster engine ran the base model. Later phases then don't try one, and don't repeat why."""
-        identities = (read_identity(RunFiles.of(result)) for result in self.base_results)
+        base_results = [self.paths.baseline, self.paths.base_dev]
+        if self.plan.teacher is None:
+            base_results.append(self.paths.cycle(1).samples)
+        identities = (read_identity(RunFiles.of(result)) for result in base_results)
         return any(identity["model"].get("engine") == _FALLBACK_ENGINE for identity in identities if identity)
 
     def sample_teacher(

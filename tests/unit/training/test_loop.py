@@ -65,14 +65,13 @@ PLAN = Plan(
 
 
 def runner(plan: Plan, tmp_path: Path) -> PhaseRunner:
-    watcher = TrainingProgress(ignore)
-    cancel = threading.Event()
-    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher), ignore)
+    return PhaseRunner(plan, RunPaths(tmp_path), threading.Event(), ignore)
 
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT)
-    return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), {}, lambda: tokenizer)
+    trainer = Trainer(1, threading.Event(), TrainingProgress(ignore))
+    return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), trainer, {}, lambda: tokenizer)
 
 
 @pytest.mark.parametrize(
@@ -142,7 +141,7 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
-    run = replace(runner(PLAN, tmp_path), base_results=[tmp_path / "baseline.json"])
+    run = runner(PLAN, tmp_path)
     for engine in ("openvino", "transformers"):
         (tmp_path / "baseline.run.json").write_text(json.dumps({"model": {"engine": engine}}))
         run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")

@@ -257,17 +257,12 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         listener(Note(f"plan: {note}"))
 
     tools = LlamaCppTools(None, cancel) if setup.exporter is None else setup.exporter.tools
-    base_results = [paths.baseline, paths.base_dev]
-    if plan.teacher is None:
-        base_results.append(paths.cycle(1).samples)
     runner = PhaseRunner(
         plan,
+        paths,
         cancel,
-        progress,
-        trainer,
         without_plans(listener),
         rejudges_earlier=paths.corrected.exists(),
-        base_results=base_results,
         base_name=source.name,
         allow_in_process=spec.allow_in_process,
         as_gguf=partial(as_gguf, source, tools, paths.gguf_folder) if sampling.offers_tools else None,
@@ -279,7 +274,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         problems = training_set.only(plan.train)
         return [] if spec.is_agent else passing_references(problems, tokenizer(), spec, listener, cancel)
 
-    cycles = Cycles(plan, paths, runner, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
+    cycles = Cycles(plan, paths, runner, trainer, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
     try:
         return run(cycles, resume_count)
     except PhaseFailed as failed:

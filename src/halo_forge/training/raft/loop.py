@@ -35,7 +35,7 @@ from halo_forge.training.examples import context_length, from_teacher, to_exampl
 from halo_forge.training.further_tests import further_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.phases import PhaseRunner
+from halo_forge.training.phases import PhaseRunner, Trainer
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.advice import why_nothing_was_kept
 from halo_forge.training.rounds import Rounds, usable_program
@@ -72,6 +72,7 @@ class Cycles:
     plan: Plan
     paths: RunPaths
     runner: PhaseRunner
+    trainer: Trainer
     problems: dict[str, Problem]
     load_tokenizer: Callable[[], PromptTokenizer]
     merged: KeepMerged = KeepMerged.ALL
@@ -86,7 +87,7 @@ class Cycles:
             done_marker.verify(cycle_paths.root)
             return
 
-        self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
+        self.trainer.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not _kept_count(cycle_paths):
@@ -143,10 +144,10 @@ class Cycles:
         title = f"cycle {number} of {plan.cycles}: drawing samples"
         ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
-            runner.progress.phase(f"{title} from the teacher")
+            self.trainer.progress.phase(f"{title} from the teacher")
             runner.sample_teacher(plan.teacher, self.load_tokenizer().style, ids, output, rounds)
         else:
-            runner.progress.phase(title)
+            self.trainer.progress.phase(title)
             model, seed = self.parent(number), plan.seed_of(number)
             runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
 
@@ -175,7 +176,7 @@ class Cycles:
         if done_marker.is_complete(cycle_paths.root):
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
-        self.runner.progress.phase("sham: training on samples that were kept at random")
+        self.trainer.progress.phase("sham: training on samples that were kept at random")
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not _kept_count(cycle_paths):
             count = record["selection"]["kept"]
@@ -281,10 +282,10 @@ class Cycles:
 
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         selection = json.loads(cycle_paths.selection.read_bytes())
-        self.runner.progress.kept(selection)
+        self.trainer.progress.kept(selection)
         learned = [Fingerprint.of(self.problems[name]) for name in selection["per_problem"]]
         previous_model = None if number == _SHAM_CYCLE else self.parent(number)
-        seconds = self.runner.trainer.train(base, cycle_paths, settings, previous_model=previous_model, learned=learned)
+        seconds = self.trainer.train(base, cycle_paths, settings, previous_model=previous_model, learned=learned)
 
         record: JSONObject = {
             "cycle": number,
@@ -314,7 +315,7 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
         TrainingError: a training was refused or failed.
         Cancelled: the run was stopped.
     """
-    plan, paths, progress = cycles.plan, cycles.paths, cycles.runner.progress
+    plan, paths, progress = cycles.plan, cycles.paths, cycles.trainer.progress
     # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
     # call has to be noticed before the teacher is paid.
     calls_tools = cycles.runner.as_gguf is not None
@@ -360,7 +361,7 @@ def _run_further_tests(cycles: Cycles, chosen: int) -> None:
         problems = test.problems
         sample = partial(cycles.runner.sample, one_try=True, same_language=problems.same_language)
         for name in test.models:
-            cycles.runner.progress.phase(f"{name}: {test.title}")
+            cycles.trainer.progress.phase(f"{name}: {test.title}")
             with id_file(problems.ids) as ids:
                 sample(models[name], problems.prompts, Path(ids), test.sampling, plan.seed_of(0), test.result(name))
             record_groups(test.result(name), dict(zip(problems.ids, problems.concepts, strict=True)))
