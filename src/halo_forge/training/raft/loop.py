@@ -13,7 +13,7 @@ import json
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import asdict, dataclass, replace
-from functools import cache, partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Literal
 
@@ -43,7 +43,6 @@ from halo_forge.training.select import (
     SelectionRules,
     TrainingCandidate,
     TrainingSelection,
-    Unfit,
     normalised_program,
     select,
     select_randomly,
@@ -58,7 +57,7 @@ from halo_forge.version import __version__
 _SHAM_CYCLE = 0  # the cycle number in the sham's record
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Cycles:
     """Runs the cycles of one plan.
 
@@ -100,14 +99,14 @@ class Cycles:
             return normalised_program(self._problem(candidate), candidate.sample)
 
         def unfit(candidate: TrainingCandidate) -> Dropped | None:
-            return Dropped.LOOKS_UP_TESTS if self._looks_up_tests(candidate) else unlearnable(candidate)
+            return Dropped.LOOKS_UP_TESTS if self._looks_up_tests(candidate) else self._why_unlearnable(candidate)
 
-        candidates, unlearnable = self.candidates(number), self._unfit_check()
+        candidates = self.candidates(number)
         selection = select(candidates, program, rules, unfit)
         if rules.references is References.NONE:
             return selection
         wanted = self.problems.keys() if rules.references is References.ALL else self._unsolved(candidates)
-        added = [c for c in self.references() if c.sample.problem_id in wanted and unlearnable(c) is None]
+        added = [c for c in self.references() if c.sample.problem_id in wanted and self._why_unlearnable(c) is None]
         return with_references(selection, added, rules.seed)
 
     def _looks_up_tests(self, candidate: TrainingCandidate) -> bool:
@@ -158,10 +157,9 @@ class Cycles:
             return None
         earlier = self.candidates(number, up_to=number - 1)
         programs: dict[str, set[str]] = {name: set() for name in plan.train}
-        unfit = self._unfit_check()
         for candidate in earlier:
             program = usable_program(self._problem(candidate), candidate.sample, candidate.verdict)
-            if program is not None and unfit(candidate) is None:
+            if program is not None and self._why_unlearnable(candidate) is None:
                 programs[candidate.sample.problem_id].add(program)
         solved = solved_problems(earlier, plan.rules)
         return Rounds(plan.rules, plan.drawn.samples, programs, solved, self._is_of_base(number, trained_in=number))
@@ -180,7 +178,7 @@ class Cycles:
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not _kept_count(cycle_paths):
             count = record["selection"]["kept"]
-            selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, self._unfit_check())
+            selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, self._why_unlearnable)
             if not selection.kept:
                 raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out --control")
             self._write_selection(cycle_paths, selection)
@@ -242,22 +240,21 @@ class Cycles:
         with_origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
         return Encoded([with_origin(example) for example in encoded.examples], encoded.remarks)
 
-    def _unfit_check(self) -> Unfit:
-        """A function that says why the student can't learn a sample, or returns ``None`` if it can."""
-        context = cache(partial(context_length, self.plan.base))
+    def _why_unlearnable(self, candidate: TrainingCandidate) -> Dropped | None:
+        """Why the student can't learn a sample; ``None`` if it can."""
+        if candidate.sample.episode is None and self._source(candidate) == "own":
+            return None  # the student generated these tokens itself, so they fit
+        try:
+            encoded = self._encode(candidate)
+        except (Unlearnable, TemplateRefused):
+            return Dropped.UNLEARNABLE
+        if not encoded.examples:  # all its replies were format errors
+            return Dropped.CUT_OFF
+        return Dropped.TOO_LONG if encoded.longest > self._context_length else None
 
-        def reason(candidate: TrainingCandidate) -> Dropped | None:
-            if candidate.sample.episode is None and self._source(candidate) == "own":
-                return None  # the student generated these tokens itself, so they fit
-            try:
-                encoded = self._encode(candidate)
-            except (Unlearnable, TemplateRefused):
-                return Dropped.UNLEARNABLE
-            if not encoded.examples:  # all its replies were format errors
-                return Dropped.CUT_OFF
-            return Dropped.TOO_LONG if encoded.longest > context() else None
-
-        return reason
+    @cached_property
+    def _context_length(self) -> int:
+        return context_length(self.plan.base)
 
     def _write_selection(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
         encoded = Encoded()
