@@ -149,10 +149,10 @@ def episode(thinks: bool = False, form: AgentFormat = AgentFormat.TOOLS) -> Epis
 def check_sequences(tokenizer: PromptTokenizer, words: Any, played: Episode) -> Encoded:
     """Each reply is learned behind the prompt that the model would get, with its end token, and nothing else is."""
     encoded = encode_episode(tokenizer, played, "x")
-    task, rest = episode_messages(played)
+    messages = episode_messages(played)
     if tokenizer.thinking_marks is None:  # such a model has no thinking to get back
-        rest = [{key: value for key, value in message.items() if key != THOUGHT} for message in rest]
-    prompts = [tokenizer.render_messages([*task, *rest[:at]], tools_of(played), "x") for at in (0, 2, 4)]
+        messages = [{key: value for key, value in message.items() if key != THOUGHT} for message in messages]
+    prompts = [tokenizer.render_messages(messages[:at], tools_of(played), "x") for at in (2, 4, 6)]
     starts = [(one, start) for one in encoded.examples for start in (0, *(end for _, end in one.masked))]
     assert [words.decode([*one.prompt, *one.answer[:start]]) for one, start in starts] == prompts
     text = "".join(learned(encoded, words))

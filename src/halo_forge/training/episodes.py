@@ -21,20 +21,19 @@ def episode_conversations(episode: Episode, name: str = "") -> list[Conversation
     """
     if episode.has_requests:
         return _stored_conversations(episode, name)
-    task, rest = episode_messages(episode)
-    answers = [position for position, message in enumerate(rest, len(task)) if message["role"] == "assistant"]
-    return [Conversation([*task, *rest], tools_of(episode), answers, name)] if answers else []
+    messages = episode_messages(episode)
+    answers = [position for position, message in enumerate(messages) if message["role"] == "assistant"]
+    return [Conversation(messages, tools_of(episode), answers, name)] if answers else []
 
 
-def episode_messages(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
-    """For an episode without stored requests: its task messages, and all later ones except malformed replies."""
+def episode_messages(episode: Episode) -> list[JSONObject]:
+    """The messages of an episode without stored requests, except for malformed replies."""
     steps = tuple(step for step in episode.steps if step.format_error is None and step.aside is None)
-    messages = conversation(replace(episode, steps=steps))
-    system, task, *rest = (message.as_dict(encode_arguments=False) for message in messages)
-    for step, reply in zip(steps, (message for message in rest if message["role"] == "assistant"), strict=True):
+    messages = [message.as_dict(encode_arguments=False) for message in conversation(replace(episode, steps=steps))]
+    for step, reply in zip(steps, (message for message in messages if message["role"] == "assistant"), strict=True):
         if step.reasoning:
             reply[THOUGHT] = step.reasoning
-    return [system, task], rest
+    return messages
 
 
 def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
