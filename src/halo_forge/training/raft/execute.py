@@ -48,14 +48,7 @@ from halo_forge.training.held_out import (
     without_own_tests,
 )
 from halo_forge.training.outputs import model_folders, raft_outputs
-from halo_forge.training.phases import (
-    FOR_OTHER_LANGUAGE,
-    PhaseRunner,
-    Trainer,
-    check_installed,
-    measure_training,
-    missing_packages,
-)
+from halo_forge.training.phases import FOR_OTHER_LANGUAGE, PhaseRunner, Trainer, check_installed, missing_packages
 from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
@@ -251,8 +244,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     progress = TrainingProgress(listener)
-    measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, unpacked_from=gguf_file(source))
+    trainer = Trainer(plan.processes, cancel, progress, spec.hardware_metrics, tokenizer, gguf_file(source))
     planned = preview(setup)
     notes = preflight(setup, planned, trainer, listener)
 
@@ -265,17 +257,12 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         listener(Note(f"plan: {note}"))
 
     tools = LlamaCppTools(None, cancel) if setup.exporter is None else setup.exporter.tools
-    base_results = [paths.baseline, paths.base_dev]
-    if plan.teacher is None:
-        base_results.append(paths.cycle(1).samples)
     runner = PhaseRunner(
         plan,
+        paths,
         cancel,
-        progress,
-        trainer,
         without_plans(listener),
         rejudges_earlier=paths.corrected.exists(),
-        base_results=base_results,
         base_name=source.name,
         allow_in_process=spec.allow_in_process,
         as_gguf=partial(as_gguf, source, tools, paths.gguf_folder) if sampling.offers_tools else None,
@@ -287,7 +274,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         problems = training_set.only(plan.train)
         return [] if spec.is_agent else passing_references(problems, tokenizer(), spec, listener, cancel)
 
-    cycles = Cycles(plan, paths, runner, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
+    cycles = Cycles(plan, paths, runner, trainer, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
     try:
         return run(cycles, resume_count)
     except PhaseFailed as failed:

@@ -13,7 +13,7 @@ import json
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import asdict, dataclass, replace
-from functools import cache, partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Literal
 
@@ -35,7 +35,7 @@ from halo_forge.training.examples import context_length, from_teacher, to_exampl
 from halo_forge.training.further_tests import further_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.phases import PhaseRunner
+from halo_forge.training.phases import PhaseRunner, Trainer
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.advice import why_nothing_was_kept
 from halo_forge.training.rounds import Rounds, usable_program
@@ -43,7 +43,6 @@ from halo_forge.training.select import (
     SelectionRules,
     TrainingCandidate,
     TrainingSelection,
-    Unfit,
     normalised_program,
     select,
     select_randomly,
@@ -58,7 +57,7 @@ from halo_forge.version import __version__
 _SHAM_CYCLE = 0  # the cycle number in the sham's record
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Cycles:
     """Runs the cycles of one plan.
 
@@ -72,6 +71,7 @@ class Cycles:
     plan: Plan
     paths: RunPaths
     runner: PhaseRunner
+    trainer: Trainer
     problems: dict[str, Problem]
     load_tokenizer: Callable[[], PromptTokenizer]
     merged: KeepMerged = KeepMerged.ALL
@@ -86,7 +86,7 @@ class Cycles:
             done_marker.verify(cycle_paths.root)
             return
 
-        self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
+        self.trainer.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not _kept_count(cycle_paths):
@@ -99,14 +99,14 @@ class Cycles:
             return normalised_program(self._problem(candidate), candidate.sample)
 
         def unfit(candidate: TrainingCandidate) -> Dropped | None:
-            return Dropped.LOOKS_UP_TESTS if self._looks_up_tests(candidate) else unlearnable(candidate)
+            return Dropped.LOOKS_UP_TESTS if self._looks_up_tests(candidate) else self._why_unlearnable(candidate)
 
-        candidates, unlearnable = self.candidates(number), self._unfit_check()
+        candidates = self.candidates(number)
         selection = select(candidates, program, rules, unfit)
         if rules.references is References.NONE:
             return selection
         wanted = self.problems.keys() if rules.references is References.ALL else self._unsolved(candidates)
-        added = [c for c in self.references() if c.sample.problem_id in wanted and unlearnable(c) is None]
+        added = [c for c in self.references() if c.sample.problem_id in wanted and self._why_unlearnable(c) is None]
         return with_references(selection, added, rules.seed)
 
     def _looks_up_tests(self, candidate: TrainingCandidate) -> bool:
@@ -143,10 +143,10 @@ class Cycles:
         title = f"cycle {number} of {plan.cycles}: drawing samples"
         ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
-            runner.progress.phase(f"{title} from the teacher")
+            self.trainer.progress.phase(f"{title} from the teacher")
             runner.sample_teacher(plan.teacher, self.load_tokenizer().style, ids, output, rounds)
         else:
-            runner.progress.phase(title)
+            self.trainer.progress.phase(title)
             model, seed = self.parent(number), plan.seed_of(number)
             runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
 
@@ -157,10 +157,9 @@ class Cycles:
             return None
         earlier = self.candidates(number, up_to=number - 1)
         programs: dict[str, set[str]] = {name: set() for name in plan.train}
-        unfit = self._unfit_check()
         for candidate in earlier:
             program = usable_program(self._problem(candidate), candidate.sample, candidate.verdict)
-            if program is not None and unfit(candidate) is None:
+            if program is not None and self._why_unlearnable(candidate) is None:
                 programs[candidate.sample.problem_id].add(program)
         solved = solved_problems(earlier, plan.rules)
         return Rounds(plan.rules, plan.drawn.samples, programs, solved, self._is_of_base(number, trained_in=number))
@@ -175,11 +174,11 @@ class Cycles:
         if done_marker.is_complete(cycle_paths.root):
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
-        self.runner.progress.phase("sham: training on samples that were kept at random")
+        self.trainer.progress.phase("sham: training on samples that were kept at random")
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not _kept_count(cycle_paths):
             count = record["selection"]["kept"]
-            selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, self._unfit_check())
+            selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, self._why_unlearnable)
             if not selection.kept:
                 raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out --control")
             self._write_selection(cycle_paths, selection)
@@ -241,22 +240,21 @@ class Cycles:
         with_origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
         return Encoded([with_origin(example) for example in encoded.examples], encoded.remarks)
 
-    def _unfit_check(self) -> Unfit:
-        """A function that says why the student can't learn a sample, or returns ``None`` if it can."""
-        context = cache(partial(context_length, self.plan.base))
+    def _why_unlearnable(self, candidate: TrainingCandidate) -> Dropped | None:
+        """Why the student can't learn a sample; ``None`` if it can."""
+        if candidate.sample.episode is None and self._source(candidate) == "own":
+            return None  # the student generated these tokens itself, so they fit
+        try:
+            encoded = self._encode(candidate)
+        except (Unlearnable, TemplateRefused):
+            return Dropped.UNLEARNABLE
+        if not encoded.examples:  # all its replies were format errors
+            return Dropped.CUT_OFF
+        return Dropped.TOO_LONG if encoded.longest > self._context_length else None
 
-        def reason(candidate: TrainingCandidate) -> Dropped | None:
-            if candidate.sample.episode is None and self._source(candidate) == "own":
-                return None  # the student generated these tokens itself, so they fit
-            try:
-                encoded = self._encode(candidate)
-            except (Unlearnable, TemplateRefused):
-                return Dropped.UNLEARNABLE
-            if not encoded.examples:  # all its replies were format errors
-                return Dropped.CUT_OFF
-            return Dropped.TOO_LONG if encoded.longest > context() else None
-
-        return reason
+    @cached_property
+    def _context_length(self) -> int:
+        return context_length(self.plan.base)
 
     def _write_selection(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
         encoded = Encoded()
@@ -281,10 +279,10 @@ class Cycles:
 
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         selection = json.loads(cycle_paths.selection.read_bytes())
-        self.runner.progress.kept(selection)
+        self.trainer.progress.kept(selection)
         learned = [Fingerprint.of(self.problems[name]) for name in selection["per_problem"]]
         previous_model = None if number == _SHAM_CYCLE else self.parent(number)
-        seconds = self.runner.trainer.train(base, cycle_paths, settings, previous_model=previous_model, learned=learned)
+        seconds = self.trainer.train(base, cycle_paths, settings, previous_model=previous_model, learned=learned)
 
         record: JSONObject = {
             "cycle": number,
@@ -314,7 +312,7 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
         TrainingError: a training was refused or failed.
         Cancelled: the run was stopped.
     """
-    plan, paths, progress = cycles.plan, cycles.paths, cycles.runner.progress
+    plan, paths, progress = cycles.plan, cycles.paths, cycles.trainer.progress
     # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
     # call has to be noticed before the teacher is paid.
     calls_tools = cycles.runner.as_gguf is not None
@@ -360,7 +358,7 @@ def _run_further_tests(cycles: Cycles, chosen: int) -> None:
         problems = test.problems
         sample = partial(cycles.runner.sample, one_try=True, same_language=problems.same_language)
         for name in test.models:
-            cycles.runner.progress.phase(f"{name}: {test.title}")
+            cycles.trainer.progress.phase(f"{name}: {test.title}")
             with id_file(problems.ids) as ids:
                 sample(models[name], problems.prompts, Path(ids), test.sampling, plan.seed_of(0), test.result(name))
             record_groups(test.result(name), dict(zip(problems.ids, problems.concepts, strict=True)))
