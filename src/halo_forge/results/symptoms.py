@@ -94,45 +94,37 @@ class Symptoms:
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         """Count a judged sample."""
         if verdict.outcome is Outcome.JUDGE_ERROR:
-            self.not_judged.add(sample)
-            reason = verdict.detail.strip().partition("\n")[0][:_MAX_REASON_CHARS]
-            self.not_judged_reason = min(reason, self.not_judged_reason or reason)  # whatever the order of judging
-            if verdict.detail.startswith(NEEDS_ONE_PROCESS):
-                self.needs_one_process.add(sample)
-            elif match := _MISSING_FOR_TESTS.match(verdict.detail):
-                self.missing_for_tests[match[1]].add(sample)
+            self._add_not_judged(sample, verdict)
             return
-        self._add_reply(sample)
-        if sample.refusal is not None:
-            self.refused[problem.id, verdict.passed] += 1
-            if sample.refusal in self.refusals or len(self.refusals) < _MAX_REFUSALS:
-                self.refusals[sample.refusal] += 1
-        if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
-            if THINK.end in sample.text:
-                self.thinking_opened.add(sample)
-            elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
-                self.passed_without_thinking.add(sample)
+        self._add_reply(sample, verdict)
+        if _has_only_reasoning(sample, verdict):
+            self._add_only_reasoning(sample)
+            return
 
-        cause = None if verdict.passed else self._cause(problem, sample, verdict)
-        fault = None if cause is self.only_reasoning else fault_of(problem, sample, verdict)
-        if fault is not None:
+        if (fault := fault_of(problem, sample, verdict)) is not None:
             self.answer_faults[fault].add(sample)
-        if cause is self.only_reasoning and Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
-            self.only_reasoning_in_full_context += 1
-        elif cause is not None and not (cause is self.cut_off and fault in _ENDLESS_FAULTS):
-            cause.add(sample)
+        if not verdict.passed:
+            self._add_failure(problem, sample, verdict, fault)
 
         # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
         written = sample.text if sample.episode is None else _replies(sample.episode)
-        text_hash = hash(written) if written and cause is not self.only_reasoning else None  # it may be hidden
-        if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
+        if not written or self._text_hashes.setdefault(problem.id, hash(written)) != hash(written):
             self._text_hashes[problem.id] = None
 
     def has_identical_samples(self, problem: Problem) -> bool:
         """Whether all judged samples of a problem have the same text, which is not empty."""
         return self._text_hashes.get(problem.id) is not None
 
-    def _add_reply(self, sample: Sample) -> None:
+    def _add_not_judged(self, sample: Sample, verdict: Verdict) -> None:
+        self.not_judged.add(sample)
+        reason = verdict.detail.strip().partition("\n")[0][:_MAX_REASON_CHARS]
+        self.not_judged_reason = min(reason, self.not_judged_reason or reason)  # whatever the order of judging
+        if verdict.detail.startswith(NEEDS_ONE_PROCESS):
+            self.needs_one_process.add(sample)
+        elif match := _MISSING_FOR_TESTS.match(verdict.detail):
+            self.missing_for_tests[match[1]].add(sample)
+
+    def _add_reply(self, sample: Sample, verdict: Verdict) -> None:
         anomalies = sample.anomalies or ()
         for anomaly in anomalies:
             self.anomalies[anomaly].add(sample)
@@ -141,28 +133,51 @@ class Symptoms:
             if Anomaly.OTHER_MODEL in anomalies:
                 self.other_models[sample.model].add(sample)
 
-    def _cause(self, problem: Problem, sample: Sample, verdict: Verdict) -> Affected | None:
-        """The counter of the first cause that explains a failure; ``None`` if there is no such cause."""
-        if sample.finish_reason is FinishReason.CONTEXT:
-            return self.prompt_too_long
-        if sample.finish_reason is FinishReason.FILTERED:
-            return self.filtered
-        if sample.episode is None and verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
-            return self.only_reasoning
+        if sample.refusal is not None:
+            self.refused[sample.problem_id, verdict.passed] += 1
+            if sample.refusal in self.refusals or len(self.refusals) < _MAX_REFUSALS:
+                self.refusals[sample.refusal] += 1
+        if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
+            if THINK.end in sample.text:
+                self.thinking_opened.add(sample)
+            elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
+                self.passed_without_thinking.add(sample)
+
+    def _add_only_reasoning(self, sample: Sample) -> None:
+        if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+            self.only_reasoning_in_full_context += 1
+        else:
+            self.only_reasoning.add(sample)
+        self._text_hashes[sample.problem_id] = None  # the reasoning may be hidden, so equal texts prove nothing
+
+    def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
+        """Count a failed sample under the first cause that explains it, if there is one."""
         # In the `long-context` benchmark, importing the requested value is the model's mistake, not a missing package.
         may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not problem.is_long_context
-        if may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
-            return self.missing_modules[match[1] or match[2]]
-        if (language := _other_language(problem, sample, verdict)) is not None:
-            return self.other_languages[problem.language, language]
-        if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
-            return None  # a higher token limit would not help
-        if is_code_cut(problem, sample, verdict):
-            return self.cut_off
-        if problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
-            return self.no_main
-        is_csharp_error = problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR
-        return self.csharp_errors if is_csharp_error else None
+        if sample.finish_reason is FinishReason.CONTEXT:
+            self.prompt_too_long.add(sample)
+        elif sample.finish_reason is FinishReason.FILTERED:
+            self.filtered.add(sample)
+        elif may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
+            self.missing_modules[match[1] or match[2]].add(sample)
+        elif (language := _other_language(problem, sample, verdict)) is not None:
+            self.other_languages[problem.language, language].add(sample)
+        elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+            pass  # it is among the `anomalies`, and a higher token limit would not help
+        elif is_code_cut(problem, sample, verdict):
+            if fault not in _ENDLESS_FAULTS:
+                self.cut_off.add(sample)
+        elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
+            self.no_main.add(sample)
+        elif problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR:
+            self.csharp_errors.add(sample)
+
+
+def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
+    """Whether a sample failed because the model thought, and never answered."""
+    has_other_cause = sample.finish_reason in (FinishReason.CONTEXT, FinishReason.FILTERED)
+    has_no_answer = sample.episode is None and verdict.outcome is Outcome.NO_CODE
+    return has_no_answer and not has_other_cause and is_only_reasoning(sample.text)
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:
