@@ -91,42 +91,28 @@ def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = fin
     devices = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
     if not devices:
         raise NoDevices("no GPU of the driver amdgpu in /sys/class/drm")
-    return [_amd_gpu(device, sys, smi_of) for device in devices]
+    return [AmdGpu(device, sys, smi_of) for device in devices]
 
 
-def _amd_gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> Device:
-    address = device.resolve().name
-    power = _first_match(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
-    name = _read_text_or(device / "product_name", f"AMD GPU {address}")
-    info = DeviceInfo(
-        kind=DeviceKind.GPU,
-        id=f"amd-{address}",
-        name=name,
-        counter=EnergySource.AMDSMI_COUNTER,
-        power=EnergySource.AMD_POWER,
-        in_package=_is_in_package(device),
-    )
-    temperature = _first_match(device, "hwmon/hwmon*/temp1_input")
-    return AmdGpu(info, device, power, temperature, _kfd_id(device, sys), sys, smi_of(address))
-
-
-@dataclass(frozen=True, slots=True)
 class AmdGpu:
-    """One GPU. In sysfs, power is in microwatts and temperature in thousandths of a degree.
+    """The GPU whose sysfs directory is `device`. There, power is in microwatts and temperature in millidegrees."""
 
-    Attributes:
-        device: its sysfs directory. `power` and `temperature` are files in it, if it has them.
-        kfd_id: its id in kfd, the ROCm part of the driver.
-        smi: the same GPU in amdsmi.
-    """
-
-    info: DeviceInfo
-    device: Path
-    power: Path | None
-    temperature: Path | None
-    kfd_id: str | None
-    sys: Path
-    smi: Smi | None
+    def __init__(self, device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> None:
+        address = device.resolve().name
+        self.info = DeviceInfo(
+            kind=DeviceKind.GPU,
+            id=f"amd-{address}",
+            name=_read_text_or(device / "product_name", f"AMD GPU {address}"),
+            counter=EnergySource.AMDSMI_COUNTER,
+            power=EnergySource.AMD_POWER,
+            in_package=_is_in_package(device),
+        )
+        self.device = device
+        self.sys = sys
+        self.power = _first_match(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
+        self.temperature = _first_match(device, "hwmon/hwmon*/temp1_input")
+        self.kfd_id = _kfd_id(device, sys)  # kfd is the ROCm part of the driver
+        self.smi = smi_of(address)
 
     def read(self) -> Reading:
         if not self.device.is_dir():
@@ -217,25 +203,20 @@ def nvml_gpus(nvml: Any) -> Sequence[Device]:
         raise NoDevices(f"no NVIDIA driver answers ({describe_error(error)})") from error
     if not count:
         raise NoDevices("the NVIDIA driver knows no GPU")
-    return [_nvidia_gpu(nvml, index) for index in range(count)]
+    return [NvidiaGpu(nvml, index) for index in range(count)]
 
 
-def _nvidia_gpu(nvml: Any, index: int) -> Device:
-    # A broken GPU has no handle, which each reading reports. Under WSL, the name of a working one may not be UTF-8.
-    try_read, handle_of = ValueReader(), nvml.nvmlDeviceGetHandleByIndex
-    name = try_read("name", lambda: str(nvml.nvmlDeviceGetName(handle_of(index)))) or f"NVIDIA GPU {index}"
-    uuid = try_read("id", lambda: str(nvml.nvmlDeviceGetUUID(handle_of(index)))) or f"nvidia-{index}"
-    info = DeviceInfo(DeviceKind.GPU, uuid, name, EnergySource.NVML_COUNTER, EnergySource.NVML_POWER)
-    return NvidiaGpu(nvml, index, info)
-
-
-@dataclass(frozen=True, slots=True)
 class NvidiaGpu:
     """One GPU. NVML reports power in milliwatts, and energy in millijoules since the driver was loaded."""
 
-    nvml: Any
-    index: int
-    info: DeviceInfo
+    def __init__(self, nvml: Any, index: int) -> None:
+        self.nvml = nvml
+        self.index = index
+        # A broken GPU has no handle, which each reading reports. Under WSL, the name of a working one may not be UTF-8.
+        try_read, handle_of = ValueReader(), nvml.nvmlDeviceGetHandleByIndex
+        name = try_read("name", lambda: str(nvml.nvmlDeviceGetName(handle_of(index)))) or f"NVIDIA GPU {index}"
+        uuid = try_read("id", lambda: str(nvml.nvmlDeviceGetUUID(handle_of(index)))) or f"nvidia-{index}"
+        self.info = DeviceInfo(DeviceKind.GPU, uuid, name, EnergySource.NVML_COUNTER, EnergySource.NVML_POWER)
 
     def read(self) -> Reading:
         nvml, try_read = self.nvml, ValueReader()
