@@ -242,12 +242,8 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """`sample_counts` without the estimated passes of tries that have no verdict, because those solve nothing."""
-    later_tries = range(2, result.max_tries + 1) if isinstance(result, AfterTries) else ()
-    counts = []
-    for problem in _problems(first_try(result), ids):
-        later_passes = sum(count.c for number, count in problem.tries.items() if number in later_tries)
-        counts.append((problem.n, problem.c + later_passes))
-    return counts
+    tries = result.max_tries if isinstance(result, AfterTries) else 1
+    return [(problem.n, problem.passed_within(tries)) for problem in _problems(first_try(result), ids)]
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:

@@ -164,8 +164,7 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
 def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
     result = run.result
     estimate_note = "the rate after tries assumes that they pass as often as the others"
-    problems = (result.problems or {}).values()
-    counts = [(count.n, count.c + sum(later.c for later in count.tries.values())) for count in problems]  # any try
+    counts = [(count.n, count.passed_within(result.max_tries)) for count in (result.problems or {}).values()]
     if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
     if (missing := result.total_missing - result.missing) and result.unfinished is None:

@@ -109,8 +109,9 @@ class ProblemCount(_ResultModel):
             raise PydanticCustomError("counts", "counts more samples that passed or compiled than were judged")
         return self
 
-    def is_solved_within(self, tries: int) -> bool:
-        return self.c > 0 or any(count.c for number, count in self.tries.items() if number <= tries)
+    def passed_within(self, tries: int) -> int:
+        """How many samples passed in one of their first `tries` tries."""
+        return self.c + sum(count.c for number, count in self.tries.items() if number <= tries)
 
 
 def group_names(problems: Mapping[str, ProblemCount], names: Iterable[str]) -> list[str]:

@@ -97,7 +97,7 @@ def solved_in_any_try(result: Result, tries: int = MAX_TRIES) -> int | None:
     """The problems of which a sample passed within `tries`; ``None`` if the result has no later tries."""
     if not result.later_tries or result.problems is None:
         return None
-    return sum(count.is_solved_within(tries) for count in result.problems.values())
+    return sum(count.passed_within(tries) > 0 for count in result.problems.values())
 
 
 def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:
