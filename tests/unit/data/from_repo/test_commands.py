@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from halo_forge.data.from_repo.commits.builds import cmake_build, missing_build_requirements
-from halo_forge.data.from_repo.commits.scripts import builds_for, packages_in, runner_for
+from halo_forge.data.from_repo.commits.scripts import builds_for, packages_in
 from halo_forge.types.project import Tree
 
 
@@ -42,7 +42,7 @@ def tree_of(manifests: dict[str, dict[str, Any]]) -> Tree:
     ],
 )
 def test_a_test_script_keeps_its_settings(scripts: dict[str, str], everything: str, of_one_file: str) -> None:
-    runner = runner_for("", packages_in(tree_of({"": {"scripts": scripts}})))
+    runner = packages_in(tree_of({"": {"scripts": scripts}}))[""].runner()
     assert runner is not None
     assert (runner.usage(()), runner.usage(["a.js"])) == (everything, of_one_file)
 

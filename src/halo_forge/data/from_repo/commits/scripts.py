@@ -9,7 +9,7 @@ import fnmatch
 import json
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import dropwhile, takewhile
@@ -91,8 +91,12 @@ class NpmPackage:
                     earlier_steps.append(step)
         return None
 
-    def installed_runner(self) -> Runner | None:
-        """The runner that the package depends on."""
+    def runner(self) -> Runner | None:
+        """The runner that is started here; ``None`` if the package's tests are run from further up, or not at all."""
+        if (from_script := self.script_runner()) is not None:
+            return from_script[0]
+        if self.directory and "test" not in self.scripts:  # only the root needs no test script
+            return None
         return next((RUNNERS[name] for name in ("vitest", "jest", "mocha") if name in self.dependencies), None)
 
     def build_steps(self) -> list[str]:
@@ -117,16 +121,6 @@ def packages_in(tree: Tree) -> dict[str, NpmPackage]:
         with suppress(ValueError, TypeError):
             packages[posixpath.dirname(path)] = NpmPackage(posixpath.dirname(path), dict(json.loads(tree.files[path])))
     return packages
-
-
-def runner_for(directory: str, packages: Mapping[str, NpmPackage]) -> Runner | None:
-    """The runner that is started in a directory; ``None`` if the tests there are run from further up, or not at all."""
-    if (package := packages.get(directory)) is None:
-        return None
-    if (own := package.script_runner()) is not None:
-        return own[0]
-    has_own_config = not directory or "test" in package.scripts  # "" is the root, which always counts
-    return package.installed_runner() if has_own_config else None
 
 
 def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:

@@ -158,8 +158,7 @@ def _is_javascript(runner: Runner) -> bool:
 
 def _runners_in(tree: Tree, runner: Runner) -> dict[str, Runner]:
     if _is_javascript(runner):
-        packages = scripts.packages_in(tree)
-        runners = {directory: scripts.runner_for(directory, packages) for directory in packages}
+        runners = {directory: package.runner() for directory, package in scripts.packages_in(tree).items()}
         return {directory: runner for directory, runner in runners.items() if runner is not None}
     if runner.manifest is not None and runner.has_packages:
         return dict.fromkeys(map(posixpath.dirname, paths_named(tree, runner.manifest)), runner)
