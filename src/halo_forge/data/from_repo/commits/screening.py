@@ -127,8 +127,7 @@ class CommitScreening:
         changed = changed_tests(self._change.tests)
         edited = {test for test in tests.to_keep if any(own_tests.is_defined_as(test, name) for name in changed)}
         deciding = tests.to_fix | edited
-        by_name = self.commands.by_name or (lambda names: None)
-        named_command = by_name(deciding)
+        named_command = self.commands.by_name(deciding)
         repeats = self._run_times(self._verifier.run_reference, named_command or self._repeat_command, _REPEATS_AFTER)
         if named_command is not None and not any(tests.to_fix & self._passed(run) for run in repeats):
             # No test to fix passes when selected by name. They may depend on their neighbours, so run the whole files.
@@ -139,7 +138,7 @@ class CommitScreening:
         # Repeat only the tests that ran before the change. A test that failed to load then cannot be flaky.
         if not (ran_before := deciding & (self._failed_before | tests.to_keep)):
             return before
-        command = (named_command and by_name(ran_before)) or self._repeat_command
+        command = (named_command and self.commands.by_name(ran_before)) or self._repeat_command
         return replace(before, repeats=self._run_times(self._run_before_change, command, _REPEATS_BEFORE))
 
     def _run_times(self, run: Callable[[Problem], TestRun], command: str | None, times: int) -> list[TestRun]:

@@ -37,7 +37,7 @@ class CommandSet:
         usage: the command that the agent's prompt shows. It builds and runs the tests.
         test: runs the tests, and writes their reports to ``$REPORT``.
         changed_tests: like `test`, but limited to the changed tests; ``None`` if they cannot be selected.
-        by_name: gives the command for some tests by their reported names, if the runner can select by name.
+        by_name: gives the command for some tests by their reported names, or ``None`` if they cannot be selected.
         is_slow_to_start: whether each new sandbox has to build, so that tests are better repeated in the first one.
     """
 
@@ -46,8 +46,8 @@ class CommandSet:
     usage: str
     test: str
     changed_tests: str | None
-    by_name: Callable[[Collection[str]], str | None] | None = None
-    is_slow_to_start: bool = False
+    by_name: Callable[[Collection[str]], str | None]
+    is_slow_to_start: bool
 
 
 class Suites:
@@ -116,7 +116,7 @@ class Suites:
                 usage=f"{build} && {joined_usage}" if build else joined_usage,
                 test=_joined_command(test_commands, roots),
                 changed_tests=_joined_command(edited_commands, roots) if can_narrow else None,
-                by_name=partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
+                by_name=partial(self._test_by_name, tree, roots),
                 is_slow_to_start=bool(build) or self.runner.is_compiled or self.runner.selection is None,
             )
             for build in self._builds(tree, list(suites), roots)
