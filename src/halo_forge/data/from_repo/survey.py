@@ -66,7 +66,7 @@ def survey(
     total = report.value("collected")
     passed = [test for test in finished if test["failure"] is None]
     if not passed:
-        raise UserError(_why_none_passes(report, execution, _advice(checkout)))
+        raise UserError(_why_none_passes(checkout, report, execution))
     failed = {test["test"]: _error_line(test["failure"]) for test in finished if test["failure"] is not None}
 
     notes = [f"{len(passed)} of {pluralise(total, 'test')} passed in the sandbox; problems use only those"]
@@ -146,13 +146,11 @@ def _run_with_progress(
         return execution.result(), b"".join(lines)
 
 
-def _advice(checkout: Checkout) -> str:
+def _why_none_passes(checkout: Checkout, report: JobReport, execution: Execution) -> str:
+    advice = "check that the project's tests pass in the environment of --python"
     if b"mesonpy" in checkout.tree.files.get("pyproject.toml", b""):
-        return "projects of meson-python work only if their tests pass from the source files, without a build"
-    return "check that the project's tests pass in the environment of --python"
+        advice = "projects of meson-python work only if their tests pass from the source files, without a build"
 
-
-def _why_none_passes(report: JobReport, execution: Execution, advice: str) -> str:
     if uncollected := report.lines_with("uncollected"):
         file = quote_path(uncollected[0]["uncollected"])
         why = _error_line(uncollected[0]["detail"])
