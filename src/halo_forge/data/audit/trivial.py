@@ -11,6 +11,7 @@ import copy
 import re
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.types import Problem
@@ -58,11 +59,9 @@ def _expected_literals(tests: ast.Module) -> Iterator[str]:
                 yield from _first_literal(right, left)
 
 
-def _first_literal(*sides: ast.expr) -> Iterator[str]:
+def _first_literal(*sides: ast.expr) -> list[str]:
     for side in sides:
-        try:
+        with suppress(ValueError, TypeError, RecursionError):
             ast.literal_eval(side)
-            yield ast.unparse(side)
-        except (ValueError, TypeError, RecursionError):
-            continue
-        return
+            return [ast.unparse(side)]
+    return []
