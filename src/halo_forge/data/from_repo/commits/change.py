@@ -115,9 +115,8 @@ class Change:
         """Whether every edited test file defines tests, so that no helper or data that other tests use has changed."""
         return all(own_tests.defines_tests(edit.after) for edit in self.tests)
 
-    def with_manifests_of(self, other: Tree, manifests: Iterable[str]) -> Change:
-        """A copy in whose three trees the files `manifests`, such as ``Cargo.lock``, are taken from `other`."""
-        paths = list(manifests)
+    def with_manifests_of(self, other: Tree, paths: Collection[str]) -> Change:
+        """A copy in whose three trees the manifests `paths`, such as ``Cargo.lock``, are taken from `other`."""
         before, tested, after = (_with_files(tree, other, paths) for tree in (self.before, self.tested, self.after))
         return replace(self, before=before, tested=tested, after=after)
 
