@@ -76,7 +76,8 @@ class _Player:
         self._lane = lane
         self._seed = sample_seed(agent.settings.seed, problem, index)
         self._description = agent.workspaces.describe(problem) + name_hint(problem, agent.settings)
-        self._episode = Episode(agent.config.format, system="", task="", steps=agent.log.earlier(problem, index))
+        self._system = self._task = ""  # known once the workspace is open
+        self._steps = list(agent.log.earlier(problem, index))
         self._refusal: str | None = None
         self._submission: str | None = None
 
@@ -92,8 +93,8 @@ class _Player:
                     ending = ending or self._play_steps(ask, shell)  # it is set if the loss came after the last step
                     return self.sample(ending, shell.answer(config.submitting.patch(self._submission)))
             except HostLost:
-                losses_by_step[len(self._episode.steps)] += 1
-                if losses_by_step[len(self._episode.steps)] == _MAX_LOST_HOSTS:
+                losses_by_step[len(self._steps)] += 1
+                if losses_by_step[len(self._steps)] == _MAX_LOST_HOSTS:
                     raise
 
     def _play_steps(self, ask: Ask, shell: Shell) -> Ending:
@@ -107,14 +108,12 @@ class _Player:
                 return Ending.REFUSED
             if reply.finish_reason is FinishReason.CONTEXT or self._has_lost_messages(reply):
                 return Ending.CONTEXT_FULL
-            step = step_from_reply(
-                reply, self._config, len(self._episode.steps), self._template_variables(more_steps=1)
-            )
+            step = step_from_reply(reply, self._config, len(self._steps), self._template_variables(more_steps=1))
             step = _add_elapsed_time(replace(step, duration_s=0.0), started)
             if reply.finish_reason is FinishReason.FILTERED:
-                self._append(replace(step, calls=(), format_error=None, rejected_calls=None))
+                self._steps.append(replace(step, calls=(), format_error=None, rejected_calls=None))
                 return Ending.FILTERED
-            self._append(step)
+            self._steps.append(step)
             self._store_last_step()
             self._run_last_step(shell)
         return ending
@@ -122,19 +121,18 @@ class _Player:
     def _start(self, shell: Shell) -> None:
         """Render the first two messages, and replay the commands of the stored steps to rebuild the workspace."""
         user_system_prompt = self._agent.settings.of(self._problem).system_prompt
-        system, task = self._config.first_messages(self._description, shell.path, user_system_prompt)
-        self._episode = replace(self._episode, system=system, task=task)
+        self._system, self._task = self._config.first_messages(self._description, shell.path, user_system_prompt)
         self._submission = None
-        finished_calls = [call for step in self._episode.steps for call in step.calls if call.output is not None]
+        finished_calls = [call for step in self._steps for call in step.calls if call.output is not None]
         if changed_exit_codes := sum(shell.run(call.command).exit_code != call.exit_code for call in finished_calls):
             message = "problem '%s' was resumed, and %d of its %d commands had another exit status than before"
             _log.warning(message, self._problem.id, changed_exit_codes, len(finished_calls))
-        if self._episode.steps:
+        if self._steps:
             self._run_last_step(shell)
 
     def _ending(self) -> Ending | None:
         """Why the episode ends after its last step; ``None`` if it continues."""
-        steps = self._episode.steps
+        steps = self._steps
         limits = self._agent.limits
         max_errors = self._config.max_format_errors
         if not steps:
@@ -159,12 +157,11 @@ class _Player:
         prices = self._agent.limits.prices
         if prices is None:
             return 0.0
-        return sum(prices.cost(step.usage) or 0.0 for step in self._episode.steps)
+        return sum(prices.cost(step.usage) or 0.0 for step in self._steps)
 
     def _template_variables(self, more_steps: int = 0) -> dict[str, object]:
-        steps = self._episode.steps
-        seconds = sum(step.duration_s or 0.0 for step in steps)
-        return template_variables(self._description, len(steps) + more_steps, self._cost(), seconds)
+        seconds = sum(step.duration_s or 0.0 for step in self._steps)
+        return template_variables(self._description, len(self._steps) + more_steps, self._cost(), seconds)
 
     def _has_lost_messages(self, reply: Reply) -> bool:
         """Whether the server has dropped old messages to fit its context, as Ollama does silently at ``/v1``.
@@ -172,7 +169,7 @@ class _Player:
         The sign is a prompt that has not grown, while the last step and its outputs could have overflowed the context.
         """
         context = self._agent.context
-        last = self._episode.steps[-1] if self._episode.steps else Step("")
+        last = self._steps[-1] if self._steps else Step("")
         if context is None or reply.prompt_tokens is None or last.prompt_tokens is None or not last.calls:
             return False
         max_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
@@ -182,9 +179,9 @@ class _Player:
         tools = (BASH,) if self._config.format is AgentFormat.TOOLS else ()
         prompt = Prompt(
             self._problem.id,
-            conversation(self._episode, with_echo=True),
+            conversation(self._episode(), with_echo=True),
             tools=tools,
-            seed=step_seed(self._seed, len(self._episode.steps)),
+            seed=step_seed(self._seed, len(self._steps)),
             sampling=self._problem.sampling,
             lane=self._lane,
             in_conversation=True,
@@ -193,14 +190,12 @@ class _Player:
 
     def _run_last_step(self, shell: Shell) -> None:
         """Run the commands of the last step that have no output yet."""
-        *earlier, step = self._episode.steps
-        calls = list(step.calls)
+        calls = list(self._steps[-1].calls)
         for position, call in enumerate(tuple(calls)):
             if call.output is None and self._submission is None:
                 started = time.monotonic()
                 calls[position] = self._with_result(call, shell.run(call.command))
-                step = _add_elapsed_time(replace(step, calls=tuple(calls)), started)
-                self._episode = replace(self._episode, steps=(*earlier, step))
+                self._steps[-1] = _add_elapsed_time(replace(self._steps[-1], calls=tuple(calls)), started)
                 self._store_last_step()
 
     def _with_result(self, call: Call, result: CommandResult) -> Call:
@@ -210,20 +205,19 @@ class _Player:
         observation = self._config.observation(call.command, result, **self._template_variables())
         return replace(call, output=observation, exit_code=result.exit_code)
 
-    def _append(self, step: Step) -> None:
-        self._episode = replace(self._episode, steps=(*self._episode.steps, step))
+    def _episode(self) -> Episode:
+        return Episode(self._config.format, self._system, self._task, tuple(self._steps))
 
     def _store_last_step(self) -> None:
-        steps = self._episode.steps
-        self._agent.log.add(self._problem, self._index, len(steps) - 1, steps[-1])
+        self._agent.log.add(self._problem, self._index, len(self._steps) - 1, self._steps[-1])
         self.report_progress()
 
     def report_progress(self) -> None:
-        self._agent.on_progress(EpisodeProgress.of(self._problem.id, self._index, self._episode.steps))
+        self._agent.on_progress(EpisodeProgress.of(self._problem.id, self._index, self._steps))
 
     def sample(self, ending: Ending | None, answer: Answer) -> Sample:
         """The episode so far as a sample."""
-        episode = replace(self._episode, ending=ending, keeps_echo=ending in _RESUMABLE_ENDINGS)
+        episode = replace(self._episode(), ending=ending, keeps_echo=ending in _RESUMABLE_ENDINGS)
         sample = sample_of(self._problem, self._index, self._seed, episode, answer)
         return replace(sample, refusal=self._refusal if ending is Ending.REFUSED else None)
 
