@@ -61,7 +61,7 @@ def test_another_process_was_quicker(model_path: Path, tmp_path: Path, monkeypat
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     began: list[Path] = []
 
-    def meanwhile(_: Path, work: Path) -> None:
+    def meanwhile(_gguf: Path, _header: object, work: Path) -> None:
         began.append(work)
         (work / "whose").write_text("the first" if len(began) == 1 else "the quicker")
         if len(began) == 1:
