@@ -218,6 +218,8 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     """
     if user_path is None or user_path == "-":
         return Path("results", f"{name}.json")
+    if user_path == "":  # as from a shell variable that is not set
+        raise StoreError("an empty --output does not name a file; try --output results/x.json")
     path = Path(user_path)
     if str(user_path).endswith("/") or not path.name:  # "." has no name
         return path / f"{name}.json"
