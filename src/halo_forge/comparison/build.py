@@ -11,14 +11,13 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
-from statistics import fmean
 from typing import TypeVar
 
 from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
+from halo_forge.comparison.statistics import difference, group_means, holm, score_gaps, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
@@ -254,7 +253,7 @@ def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
 
 def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
     gaps = score_gaps(sample_counts(a, ids), sample_counts(b, ids), k)
-    return [fmean(members) for members in by_group(gaps, _groups(a, b, ids))]
+    return group_means(gaps, _groups(a, b, ids))
 
 
 def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_significant: int) -> Pair:

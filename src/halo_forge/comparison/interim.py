@@ -21,7 +21,7 @@ import numpy as np
 
 from halo_forge.comparison import margin, statistics
 from halo_forge.comparison.gate import Requirement, Rule
-from halo_forge.comparison.statistics import Counts, by_group
+from halo_forge.comparison.statistics import Counts, by_group, group_means
 from halo_forge.comparison.types import ALPHA
 
 _INITIAL_PROBLEM_COUNT = 32
@@ -141,7 +141,7 @@ def examine(
         noises = (rates * (1 - rates)).sum(0) / (look.samples - 1)  # the part of each gap's variance from sampling
         noise = fmean(fmean(members) / len(members) for members in by_group(noises.tolist(), groups))
         removed_variance = noise * (1 - look.samples / last.samples)
-        group_gaps = [fmean(members) for members in by_group(gaps.tolist(), groups)]
+        group_gaps = group_means(gaps.tolist(), groups)
         is_hopeless = _final_settle_chance(group_gaps, removed_variance, last, question) < _FUTILITY_CHANCE
     return Evidence(look, test.value, low, high, is_hopeless)
 

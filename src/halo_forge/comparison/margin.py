@@ -17,7 +17,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from halo_forge.comparison.power import fewest_differing, smallest_sufficient
-from halo_forge.comparison.statistics import by_group
+from halo_forge.comparison.statistics import group_means
 from halo_forge.comparison.types import ALPHA
 
 _NEAR_0 = 1e-9  # a bound that only just excludes 0
@@ -45,7 +45,7 @@ def with_sign(sign: float, low: float, high: float) -> tuple[float, float]:
 
 def grouped_interval(gaps: Sequence[float], groups: Sequence[str] | None, alpha: float = ALPHA) -> tuple[float, float]:
     """`margin_interval` where the problems of one group are one observation."""
-    low, high = margin_interval([fmean(members) for members in by_group(gaps, groups)], alpha)
+    low, high = margin_interval(group_means(gaps, groups), alpha)
     return min(low, fmean(gaps)), max(high, fmean(gaps))  # groups of different sizes have another mean
 
 

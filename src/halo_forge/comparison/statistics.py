@@ -220,6 +220,11 @@ def by_group(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> list[l
     return list(members.values())
 
 
+def group_means(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> list[float]:
+    """One observation for each group: its mean gap."""
+    return [fmean(members) for members in by_group(gaps, groups)]
+
+
 def holm(p_values: Sequence[float]) -> list[float]:
     """Apply Holm's correction for multiple tests to the p-values, keeping their order. A single one is unchanged.
 

@@ -14,7 +14,6 @@ import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from statistics import fmean
 from typing import Any
 
 from halo_forge.comparison import margin, side_by_side
@@ -22,7 +21,7 @@ from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
-from halo_forge.comparison.statistics import by_group, score_gaps
+from halo_forge.comparison.statistics import group_means, score_gaps
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
@@ -108,7 +107,7 @@ def decide(
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
     more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
-        gaps = [fmean(members) for members in by_group(score_gaps(candidate, baseline, 1), groups)]
+        gaps = group_means(score_gaps(candidate, baseline, 1), groups)
         more_problems = margin.more_problems(gaps, len(problem_ids), question.is_settled, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
