@@ -64,9 +64,16 @@ from halo_forge.runs.learned import learned_by, learned_caveats
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import FINGERPRINT, Resumption, check_weights, started_run, stored_prompt_revision
+from halo_forge.runs.resume import (
+    FINGERPRINT,
+    Resumption,
+    check_weights,
+    started_run,
+    stored_gap_limit,
+    stored_prompt_revision,
+)
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import GAP_LIMITS, RunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
@@ -235,8 +242,7 @@ class FromModel:
         revision = self._spec.prompt_revision or stored_prompt_revision([output]) or usual.prompt_revision
         self._sampling = replace(before, prompt_revision=revision)
         if self._chooses_gap_limit:  # the default depends on the problems, of which the stored run may have had others
-            limit = identity.as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
-            self._sampling = replace(self._sampling, max_tokens=limit if limit in GAP_LIMITS else usual.max_tokens)
+            self._sampling = replace(self._sampling, max_tokens=stored_gap_limit([output]) or usual.max_tokens)
         return self._sampling != before
 
     def _report_engine_and_prompts(self) -> None:

@@ -21,7 +21,7 @@ from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import has_content, store_errors
 from halo_forge.store.identity import (
@@ -53,6 +53,15 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     for output in outputs:
         if revision := prompt_revision_of(started_run(RunFiles.of(output))):
             return min(revision, PROMPT_REVISION)  # we lack the prompts of a newer version, so its run is refused
+    return None
+
+
+def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
+    """The default token limit of fill-in-the-middle with which one of these runs was started, if any."""
+    for output in outputs:
+        limit = as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
+        if limit in GAP_LIMITS:
+            return int(limit)
     return None
 
 

@@ -42,9 +42,8 @@ from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import started_run, stored_prompt_revision
-from halo_forge.runs.spec import DEFAULT_SAMPLES, GAP_LIMITS, RunSpec
-from halo_forge.store import RunFiles
+from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
+from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
 from halo_forge.types import Problem
@@ -234,11 +233,8 @@ def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: R
 
 def _gap_limit(spec: RunSpec, problems: Sequence[Problem], outputs: Sequence[Path]) -> int:
     """The token limit for fill-in-the-middle. A started decision keeps its default, as a single run does."""
-    if spec.max_tokens is None and not spec.fresh:
-        for output in outputs:
-            limit = as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
-            if limit in GAP_LIMITS:
-                return int(limit)
+    if spec.max_tokens is None and not spec.fresh and (limit := stored_gap_limit(outputs)):
+        return limit
     return spec.for_problems(problems).sampling_settings().max_tokens
 
 
