@@ -41,8 +41,8 @@ def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
 
 
 def energy_source(log: DeviceLog) -> EnergySource | None:
-    """The source of a device's energy value: its counter if that ever advanced, otherwise its power readings."""
-    return log.info.counter if log.counted else log.info.power  # here `counted` means that the counter advanced
+    """The source of a device's energy value: its counter if that was ever used, otherwise its power readings."""
+    return log.info.counter if log.counted else log.info.power  # here `counted` means that the counter was used
 
 
 def energy_sources(sessions: Sequence[Session], kind: DeviceKind) -> str | None:

@@ -52,6 +52,7 @@ _TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
 _COUNTER_LAG_S = 1.0  # an energy counter may update only this often
 _MAX_GAP_S = 30.0  # power is not interpolated between readings that are further apart
 _MAX_FOREIGN_PIDS = 8
+_STALLED = "its energy counter stands still"
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,39 +155,6 @@ class _Sampler:
         self.store_at = now + max(_STORE_INTERVAL_S, _STORE_SHARE * (now - started), pause_s)
 
 
-def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: float | None) -> float | None:
-    """Joules between two readings; ``None`` if unknown.
-
-    The energy counter is preferred. If there is none, it stands still, or it was reset (for example because the driver
-    was reloaded), the power is interpolated linearly between the readings. `seconds` is the time between them, on a
-    clock that stops while the machine sleeps.
-    """
-    counter_j = None
-    if before.energy_j is not None and after.energy_j is not None:
-        counter_j = _counter_increase(before.energy_j, after.energy_j, seconds, wraps_at_j)
-        if counter_j:  # neither reset (None) nor standing still (0)
-            return counter_j
-    powers = [reading.power_w for reading in (before, after) if reading.power_w is not None]
-    if len(powers) == 2 and seconds <= _MAX_GAP_S and all(0 <= power_w <= MAX_W for power_w in powers):
-        return sum(powers) / 2 * seconds
-    return None if _is_counter_stuck(before, after, seconds) else counter_j
-
-
-def _is_counter_stuck(before: Reading, after: Reading, seconds: float) -> bool:
-    """Whether the energy counter is broken, as in some virtual machines. Every device that is on draws some power."""
-    return before.energy_j is not None and before.energy_j == after.energy_j and seconds >= _COUNTER_LAG_S
-
-
-def _counter_increase(before_j: float, after_j: float, seconds: float, wraps_at_j: float | None) -> float | None:
-    max_j = MAX_W * (seconds + _COUNTER_LAG_S)
-    if wraps_at_j is None:
-        return after_j - before_j if 0 <= after_j - before_j <= max_j else None
-    if seconds > _MAX_GAP_S and max_j > wraps_at_j:
-        return None  # it may have wrapped more than once
-    increase_j = (after_j - before_j) % wraps_at_j
-    return increase_j if increase_j <= max_j else None
-
-
 PROBES: dict[DeviceKind, tuple[Callable[[], Sequence[Device]], ...]] = {
     DeviceKind.GPU: (nvidia_gpus, amd_gpus),
     DeviceKind.CPU: (cpu_packages,),
@@ -215,7 +183,7 @@ def find_devices() -> Collector:
 class _Snapshot:
     at: float
     clock_s: float
-    readings: tuple[Reading | None, ...]
+    readings: tuple[Reading, ...]
     host: HostReading | None
 
 
@@ -249,8 +217,8 @@ class Collector:
         except Exception as error:
             self._faults.add(f"memory of the machine: {describe_error(error)}")
         readings = tuple(map(_read, self.devices, self._logs))
-        for log, reading in zip(self._logs, readings, strict=True):
-            if reading is not None and host is not None:
+        if host is not None:
+            for log, reading in zip(self._logs, readings, strict=True):
                 _log_processes(log, reading, host.pids)
 
         now = _Snapshot(at, clock_s, readings, host)
@@ -277,10 +245,8 @@ class Collector:
 
     def _slice_between(self, before: _Snapshot, now: _Snapshot) -> Slice:
         seconds = now.clock_s - before.clock_s
-        usages = []
-        for log, old, new in zip(self._logs, before.readings, now.readings, strict=True):
-            _log_counter_state(log, old, new, seconds)
-            usages.append(_usage(old, new, seconds, log.info.wraps_at_j))
+        pairs = zip(self._logs, before.readings, now.readings, strict=True)
+        usages = tuple(_usage(log, old, new, seconds) for log, old, new in pairs)
 
         a, b = before.host, now.host
         busy_s = total_s = 0.0
@@ -292,7 +258,7 @@ class Collector:
             start=before.at,
             end=now.at,
             seconds=seconds,
-            devices=tuple(usages),
+            devices=usages,
             memory_bytes=max_known(*(host.memory_bytes for host in (a, b) if host is not None)),
             system_bytes=max_known(*(host.system_bytes for host in (a, b) if host is not None)),
             busy_s=busy_s,
@@ -300,12 +266,11 @@ class Collector:
         )
 
 
-def _read(device: Device, log: DeviceLog) -> Reading | None:
+def _read(device: Device, log: DeviceLog) -> Reading:
     try:
         reading = device.read()
     except Exception as error:
-        log.faults["read"] = describe_error(error)
-        return None
+        reading = Reading(faults={"read": describe_error(error)})
     log.faults.update(reading.faults)
     return reading
 
@@ -318,23 +283,46 @@ def _log_processes(log: DeviceLog, reading: Reading, own_pids: frozenset[int]) -
     log.strangers |= visible_pids != foreign_pids
 
 
-def _log_counter_state(log: DeviceLog, before: Reading | None, now: Reading | None, seconds: float) -> None:
-    if before is None or now is None or before.energy_j is None or now.energy_j is None:
-        return
-    log.counted |= before.energy_j != now.energy_j
-    if _is_counter_stuck(before, now, seconds):
-        log.faults["energy_j"] = "its energy counter stands still"
-
-
-def _usage(before: Reading | None, now: Reading | None, seconds: float, wraps_at_j: float | None) -> DeviceUsage:
-    readings = [reading for reading in (before, now) if reading is not None]
-    energy_j = energy_between(before, now, seconds, wraps_at_j) if before is not None and now is not None else None
-    busy = [reading.busy_pct for reading in readings if reading.busy_pct is not None]
+def _usage(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> DeviceUsage:
+    energy_j = _energy_between(log, before, now, seconds)
+    busy = [reading.busy_pct for reading in (before, now) if reading.busy_pct is not None]
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,
         known_s=0.0 if energy_j is None else seconds,
-        memory_bytes=max_known(*(reading.memory_bytes for reading in readings)),
+        memory_bytes=max_known(before.memory_bytes, now.memory_bytes),
         busy_s=sum(busy) / len(busy) / 100 * seconds if busy else 0.0,
         load_known_s=seconds if busy else 0.0,
-        temperature_c=max_known(*(reading.temperature_c for reading in readings)),
+        temperature_c=max_known(before.temperature_c, now.temperature_c),
     )
+
+
+def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> float | None:
+    """Joules between two readings; ``None`` if unknown. Records in `log` whether the counter was used, or stalled.
+
+    The energy counter is preferred. If there is none, it has stalled, or it was reset (for example because the driver
+    was reloaded), the power is interpolated linearly between the readings. `seconds` is the time between them, on a
+    clock that stops while the machine sleeps.
+    """
+    counter_j = _counter_increase(before, now, seconds, log.info.wraps_at_j)
+    # Every device that is on draws some power, so such a counter is broken, as in some virtual machines.
+    if counter_j == 0 and (seconds >= _COUNTER_LAG_S or not log.counted):
+        log.faults["energy_j"], counter_j = _STALLED, None
+
+    # A counter that has stalled may catch up later, with energy that was already calculated from the power.
+    prefers_power = not counter_j or log.faults.get("energy_j") == _STALLED
+    powers = [power_w for power_w in (before.power_w, now.power_w) if power_w is not None and 0 <= power_w <= MAX_W]
+    if prefers_power and len(powers) == 2 and seconds <= _MAX_GAP_S:
+        return sum(powers) / 2 * seconds
+    log.counted |= counter_j is not None
+    return counter_j
+
+
+def _counter_increase(before: Reading, now: Reading, seconds: float, wraps_at_j: float | None) -> float | None:
+    if before.energy_j is None or now.energy_j is None:
+        return None
+    increase_j, max_j = now.energy_j - before.energy_j, MAX_W * (seconds + _COUNTER_LAG_S)
+    if wraps_at_j:
+        if seconds > _MAX_GAP_S and max_j > wraps_at_j:
+            return None  # it may have wrapped more than once
+        increase_j %= wraps_at_j
+    return increase_j if 0 <= increase_j <= max_j else None

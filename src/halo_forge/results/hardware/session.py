@@ -117,7 +117,7 @@ class DeviceLog:
     """What is known of one device in a session. Each reading adds to it.
 
     Attributes:
-        counted: whether its energy counter advanced at least once.
+        counted: whether its energy counter was used at least once.
         ours: whether a process of the run was observed on it.
         others: ids of observed processes that do not belong to the run.
         strangers: whether a process was observed whose owner is unknown, because it is in a different PID namespace.

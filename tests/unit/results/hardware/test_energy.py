@@ -91,6 +91,23 @@ def test_counter_that_jumps_counts_nothing() -> None:
     assert (joules(session), known_s(session)) == (0, 0)
 
 
+def test_counter_that_only_jumps_is_not_named_as_the_source() -> None:
+    session = looked_at([listed(Reading(energy_j=1e9 * i, power_w=50.0) for i in range(3))], range(3))
+    assert hardware(session).energy_source["gpu"] == "NVML power, integrated"
+
+
+def test_counter_that_stalls_and_catches_up_counts_nothing_twice() -> None:
+    readings = [Reading(energy_j=e, power_w=50.0) for e in (0.0, 50.0, 50.0, 50.0, 200.0, 250.0)]
+    assert joules(looked_at([listed(readings)], range(6))) == 250
+
+
+def test_counter_that_never_advanced_gives_no_energy_in_a_short_run() -> None:
+    broken = looked_at([listed([Reading(energy_j=7.0)] * 2, DeviceKind.CPU, 65_000.0)], [0, 0.5])
+    assert "stands still" in hardware(broken).reasons["cpu_energy_wh"]
+    lagging = looked_at([listed(Reading(energy_j=e) for e in (0.0, 50.0, 50.0))], [0, 1, 1.05])
+    assert (joules(lagging), known_s(lagging)) == (50, pytest.approx(1.05))
+
+
 def test_wrapping_counter_after_a_long_gap_is_not_guessed() -> None:
     readings = [Reading(energy_j=100.0), Reading(energy_j=200.0)]
     long = looked_at([listed(readings, DeviceKind.CPU, 65_000.0)], [0, 3600])
