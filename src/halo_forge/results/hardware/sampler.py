@@ -50,7 +50,7 @@ _STORE_INTERVAL_S = 5.0  # minimum time between saves; a killed session loses th
 _STORE_SHARE = 0.005  # the time between saves grows to this fraction of the session's length
 _TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
 _COUNTER_LAG_S = 1.0  # an energy counter may update only this often
-_MAX_GAP_S = 30.0  # power is not interpolated between readings that are further apart
+_MAX_GAP_S = 30.0  # power and load are not interpolated between readings that are further apart
 _MAX_FOREIGN_PIDS = 8
 _STALLED = "its energy counter stands still"
 
@@ -286,6 +286,8 @@ def _log_processes(log: DeviceLog, reading: Reading, own_pids: frozenset[int]) -
 def _usage(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> DeviceUsage:
     energy_j = _energy_between(log, before, now, seconds)
     busy = [reading.busy_pct for reading in (before, now) if reading.busy_pct is not None]
+    if busy and seconds > _MAX_GAP_S:  # this process was suspended, or a driver hung
+        log.faults["busy_pct"], busy = "its readings were too far apart", []
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,
         known_s=0.0 if energy_j is None else seconds,

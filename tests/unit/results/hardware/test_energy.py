@@ -123,6 +123,11 @@ def test_power_over_a_long_gap_is_not_guessed_and_a_counter_is() -> None:
     assert hardware(counter).gpu_energy_wh == pytest.approx(10_200 / 3600)
 
 
+def test_load_over_a_long_gap_is_not_guessed() -> None:
+    found = hardware(looked_at([listed(Reading(busy_pct=pct) for pct in (100.0, 100.0, 0.0))], [0, 1, 3600]))
+    assert found.reasons["gpu_utilization_pct"] == "its readings were too far apart"
+
+
 def test_nonsense_of_a_driver_is_no_power() -> None:
     session = looked_at([listed(Reading(power_w=power) for power in (10.0, -5.0, 4e9, 10.0, 10.0))], [0, 1, 2, 3, 4])
     assert (joules(session), known_s(session)) == (10, 1)
