@@ -7,9 +7,10 @@ count.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from halo_forge.results.hardware.session import (
+    DeviceInfo,
     DeviceKind,
     DeviceLog,
     DeviceUsage,
@@ -47,8 +48,11 @@ def energy_source(log: DeviceLog) -> EnergySource | None:
 
 def energy_sources(sessions: Sequence[Session], kind: DeviceKind) -> str | None:
     """The names of the energy sources of all counted devices of a kind, joined into one string."""
-    found = {energy_source(session.devices[index]) for session in sessions for index in counted_devices(session, kind)}
-    return "; ".join(sorted(source.value for source in found if source is not None)) or None
+    return _source_names(session.devices[index] for session in sessions for index in counted_devices(session, kind))
+
+
+def _source_names(logs: Iterable[DeviceLog]) -> str | None:
+    return "; ".join(sorted({source.value for source in map(energy_source, logs) if source is not None})) or None
 
 
 def discrete_gpu_wh(sessions: Sequence[Session]) -> float:
@@ -64,22 +68,22 @@ def discrete_gpu_wh(sessions: Sequence[Session]) -> float:
 
 def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
     """A JSON summary of each device (energy, peak memory, other processes), combined over all sessions."""
-    by_id: dict[str, list[tuple[Session, int]]] = {}
+    places: dict[DeviceInfo, list[tuple[Session, int]]] = {}  # not by id, which merged machines may have in common
     for session in sessions:
         for index, log in enumerate(session.devices):
-            by_id.setdefault(log.info.id, []).append((session, index))
-    return tuple(map(_device_summary, by_id.values()))
+            places.setdefault(log.info, []).append((session, index))
+    return tuple(map(_device_summary, places.values()))
 
 
 def _device_summary(places: Sequence[tuple[Session, int]]) -> JSONObject:
     """The summary of one device, given each session that has it, with its index there."""
     logs = [session.devices[index] for session, index in places]
     usages = [period.devices[index] for session, index in places for period in session.slices]
-    info, source, known_s = logs[0].info, energy_source(logs[0]), sum(usage.known_s for usage in usages)
+    info, known_s = logs[0].info, sum(usage.known_s for usage in usages)
     return {
         "kind": info.kind.value,
         "name": info.name,
-        "energy_source": None if source is None else source.value,
+        "energy_source": _source_names(logs) if known_s else None,
         "counted": any(index in counted_devices(session, info.kind) for session, index in places),
         "energy_wh": sum(usage.energy_j for usage in usages) / J_PER_WH if known_s else None,
         "known_s": float(known_s),

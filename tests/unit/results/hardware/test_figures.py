@@ -74,6 +74,7 @@ def test_energy_that_nobody_knows_is_not_zero() -> None:
     silent: list[Reading | Exception] = [RuntimeError("no answer")] * 3
     found = hardware(looked_at([listed(silent)], range(3)))
     assert [(device["energy_wh"], device["known_s"]) for device in found.devices] == [(None, 0)]
+    assert found.devices[0]["energy_source"] is None
 
 
 def test_gpu_that_vanishes() -> None:
@@ -156,6 +157,19 @@ def test_sessions_add_up() -> None:
     assert generation.gpu_energy_wh == pytest.approx(1)
     assert len(found.devices) == 1
     assert found.devices[0]["energy_wh"] == pytest.approx(2)
+
+
+def test_a_device_names_the_energy_sources_of_all_its_sessions() -> None:
+    without_counter = looked_at([listed([Reading(power_w=36.0)] * 2)], [0, 1])
+    (device,) = hardware(without_counter, looked_at([steady()], range(101), 1, BEGAN + 500)).devices
+    assert device["energy_source"] == "NVML energy counter; NVML power, integrated"
+
+
+def test_different_gpus_at_the_same_address_of_two_machines_stay_apart() -> None:
+    first, second = steady("first"), steady("second")
+    second = replace(second, info=replace(second.info, id=first.info.id))
+    found = hardware(looked_at([first], range(101)), looked_at([second], range(101), 1))
+    assert [device["name"] for device in found.devices] == ["first", "second"]
 
 
 def test_a_lost_reading_is_weighed_against_all_sessions() -> None:
