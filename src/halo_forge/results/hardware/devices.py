@@ -8,6 +8,7 @@ count.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from halo_forge.results.hardware.session import (
     DeviceInfo,
@@ -39,6 +40,16 @@ def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
     all_of_kind = [index for index, log in enumerate(session.devices) if log.info.kind is kind]
     used_by_run = [index for index in all_of_kind if session.devices[index].ours]
     return used_by_run or all_of_kind
+
+
+def with_used_gpus(sessions: Sequence[Session]) -> Iterator[Session]:
+    """The sessions. One that was seen on no GPU, as when it only judged, takes over the GPUs that the others used."""
+    used = {log.info for session in sessions for log in session.devices if log.ours}
+    for session in sessions:
+        if any(log.ours for log in session.devices):
+            yield session
+        else:
+            yield replace(session, devices=tuple(replace(log, ours=log.info in used) for log in session.devices))
 
 
 def energy_source(log: DeviceLog) -> EnergySource | None:

@@ -24,6 +24,7 @@ from halo_forge.results.hardware.devices import (
     hottest_c,
     memory_gb,
     session_notes,
+    with_used_gpus,
 )
 from halo_forge.results.hardware.session import DeviceKind, DeviceUsage, Session, Slice, max_known
 from halo_forge.results.schema import Hardware, HardwareFigures
@@ -171,7 +172,7 @@ def summarize_hardware(
         return None
     reasons = MissingReasons()
     gap = coverage_gap(sessions, spans)
-    sessions = [session for session in sessions if session.slices]  # the others were killed at their start
+    sessions = [session for session in with_used_gpus(sessions) if session.slices]  # others were killed at once
     parts = [SessionSpan(session) for session in sessions]
     if gap is None:
         total = compute_figures(parts, reasons)

@@ -120,6 +120,16 @@ def test_only_gpus_with_a_process_of_the_run_count() -> None:
     assert found.notes == ()
 
 
+def test_a_session_that_only_judged_counts_the_gpus_that_the_run_used() -> None:
+    generated = looked_at([steady("ours", pids=ME), steady("busy", watts=360.0)], range(101))
+    judged = looked_at([steady("ours"), steady("busy", watts=360.0)], range(101), 1, BEGAN + 500)
+    found = hardware(generated, judged)
+    assert (found.gpu_energy_wh, found.gpu_peak_memory_gb) == (pytest.approx(2), 1)
+    assert found.notes == ()
+    on_another = looked_at([steady("ours"), steady("busy", watts=360.0, pids=ME)], range(101), 1, BEGAN + 500)
+    assert hardware(generated, on_another).gpu_energy_wh == pytest.approx(11)
+
+
 def test_a_process_that_draws_on_it_is_ours_too() -> None:
     found = hardware(looked_at([steady("ours", drawing=ME), steady("idle")], range(101)))
     assert [device["counted"] for device in found.devices] == [True, False]
