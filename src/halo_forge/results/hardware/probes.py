@@ -59,7 +59,7 @@ class Smi:
             value = info.get(key)
             if isinstance(value, int | float) and value > 0:
                 return float(value)
-        raise ValueError("amdsmi has no power of it")
+        raise ValueError("amdsmi reports no power for it")
 
 
 def find_smi(address: str) -> Smi | None:
@@ -125,7 +125,7 @@ class AmdGpu:
         busy_pct = try_read("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent")))
         energy_j = None
         if self.smi is None:
-            try_read.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is not there"
+            try_read.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is missing or unusable"
         else:
             power_w = try_read("power_w", self.smi.power_w) if power_w is None else power_w
             energy_j = try_read("energy_j", self.smi.energy_j)

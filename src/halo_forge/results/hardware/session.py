@@ -1,7 +1,7 @@
 """The readings of devices, and the stored form of a measured session: slices of time, with what was used in each.
 
-The number of slices is limited, so a session's JSON object has a few tens of kilobytes at most. Slices are stored as
-rows of numbers, in the order of the attributes of `Slice` and `DeviceUsage`.
+The number of slices is limited, so a session's JSON object does not grow with its length. Slices are stored as rows of
+numbers, in the order of the attributes of `Slice` and `DeviceUsage`.
 """
 
 from __future__ import annotations
@@ -139,7 +139,7 @@ class Session:
 
     Attributes:
         number: session number, as in the samples.
-        complete: whether measuring continued to the end. Otherwise the process was killed after the last slice.
+        complete: whether measuring continued to the end. Otherwise the process was killed, or measuring failed.
         slices: in order of time.
         missing: why there are no devices of a kind.
         faults: other errors, one line each.
