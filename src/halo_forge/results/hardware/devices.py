@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from halo_forge.results.hardware.session import (
-    DeviceInfo,
     DeviceKind,
     DeviceLog,
     DeviceUsage,
@@ -79,10 +78,10 @@ def discrete_gpu_wh(sessions: Sequence[Session]) -> float:
 
 def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
     """A JSON summary of each device (energy, peak memory, other processes), combined over all sessions."""
-    places: dict[DeviceInfo, list[tuple[Session, int]]] = {}  # not by id, which merged machines may have in common
+    places: dict[tuple[str, str], list[tuple[Session, int]]] = {}  # by name too, because ids repeat across machines
     for session in sessions:
         for index, log in enumerate(session.devices):
-            places.setdefault(log.info, []).append((session, index))
+            places.setdefault((log.info.id, log.info.name), []).append((session, index))
     return tuple(map(_device_summary, places.values()))
 
 

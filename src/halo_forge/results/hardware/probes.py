@@ -140,8 +140,6 @@ class AmdGpu:
         )
 
     def _pids(self) -> frozenset[int]:
-        if self.kfd_id is None:
-            return frozenset()
         files = self.sys.glob(f"class/kfd/kfd/proc/*/vram_{self.kfd_id}")
         # Unified memory is not counted as any process's VRAM, so on an APU every listed process counts.
         in_use = [file for file in files if self.info.in_package or _read_text_or(file, "0") != "0"]
@@ -162,14 +160,14 @@ def _is_in_package(device: Path) -> bool:
         return False
 
 
-def _kfd_id(device: Path, sys: Path) -> str | None:
-    """The GPU's id in kfd. Its node there has the number of its render device: 128 for ``renderD128``."""
+def _kfd_id(device: Path, sys: Path) -> str:
+    """The GPU's id in kfd, or "". Its node there has the number of its render device: 128 for ``renderD128``."""
     for render in device.glob("drm/renderD*"):
         line = f"drm_render_minor {render.name.removeprefix('renderD')}"
         for node in sys.glob("class/kfd/kfd/topology/nodes/*"):
             if line in _read_text_or(node / "properties", "").splitlines():
                 return _read_text_or(node / "gpu_id", "")
-    return None
+    return ""
 
 
 def _first_match(device: Path, *patterns: str) -> Path | None:

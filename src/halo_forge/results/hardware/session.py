@@ -6,7 +6,6 @@ numbers, in the order of the attributes of `Slice` and `DeviceUsage`.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -256,10 +255,8 @@ class ValueReader:
         """The value that `read` returns. If it raises, ``None``, with the reason stored under `name`."""
         try:
             value = read()
-            if isinstance(value, float) and not math.isfinite(value):
-                raise ValueError(f"{value} is no measurement")
-            low, high = _VALID_RANGES.get(name, (-math.inf, math.inf))
-            if isinstance(value, int | float) and not low <= value <= high:
+            low, high = _VALID_RANGES.get(name, (-1e18, 1e18))
+            if isinstance(value, int | float) and not low <= value <= high:  # also true for NaN
                 raise ValueError(f"the driver reported {value:g}, which is impossible")
             return value
         except Exception as error:  # drivers may raise anything

@@ -233,6 +233,8 @@ def test_nvml_gpu_that_is_lost_from_the_start() -> None:
         ("nvmlDeviceGetUtilizationRates", {"gpu": 2**32 - 1}, "busy_pct"),
         ("nvmlDeviceGetTemperature", 65535, "temperature_c"),
         ("nvmlDeviceGetPowerUsage", 2**32 - 1, "power_w"),
+        ("nvmlDeviceGetTotalEnergyConsumption", float("nan"), "energy_j"),
+        ("nvmlDeviceGetTotalEnergyConsumption", float("inf"), "energy_j"),
     ],
 )
 def test_an_impossible_value_is_unknown_and_the_others_stay(function: str, answer: Any, unknown: str) -> None:
