@@ -175,8 +175,11 @@ def _is_listed_as_locked(file: os.stat_result) -> bool:
     return name in Path("/proc/locks").read_text()
 
 
-def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
-    """Replace the content of `path` atomically: a reader finds either the old or the new content, complete."""
+def atomic_write(path: Path, chunks: Iterable[bytes], *, locks: ExitStack | None = None) -> None:
+    """Replace the content of `path` atomically: a reader finds either the old or the new content, complete.
+
+    With `locks`, the new file is locked before another process can find it, and until that stack is closed.
+    """
     temporary = path.with_name(f"{_temporary_prefix(path)}{os.urandom(8).hex()}.tmp")
     with store_errors(path):
         try:
@@ -184,6 +187,8 @@ def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
                 file.writelines(chunks)
                 file.flush()
                 os.fsync(file.fileno())
+            if locks is not None:
+                locks.callback(unlock, lock(temporary))
             os.replace(temporary, path)
         except BaseException:
             with suppress(OSError):

@@ -64,7 +64,7 @@ class RunStore:
         has_written_problems: whether this session has called `write_problems`.
     """
 
-    def __init__(self, files: RunFiles, lock: int, identity: JSONObject, progress: StoredProgress) -> None:
+    def __init__(self, files: RunFiles, locks: ExitStack, identity: JSONObject, progress: StoredProgress) -> None:
         """Set up the store of a run that is already locked and read. Callers use `open`, which does both."""
         self.files = files
         self.identity = identity
@@ -75,7 +75,6 @@ class RunStore:
         self.has_written_problems = False
         self.judged_keys = progress.judged
         self.waiting_keys = progress.waiting
-        self._lock = lock
         self._verdicts = progress.verdicts
         self._waiting_at_start = SampleKeys(progress.waiting)
         self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text
@@ -84,6 +83,7 @@ class RunStore:
         self._earlier_hardware: list[JSONObject] | None = None
         self._mutex = threading.Lock()
         self._closed = False
+        self._locks = locks.pop_all()  # last, so that the caller releases them if anything above fails
 
     @classmethod
     def open(
@@ -119,35 +119,31 @@ class RunStore:
         """
         files = RunFiles.of(output)
         requested: JSONObject = json.loads(encode_document(identity))  # as it will be read back: tuples become lists
-        with disk.store_errors(output):
+        with disk.store_errors(output), ExitStack() as locks:
             files.require_regular_files()
             output.parent.mkdir(parents=True, exist_ok=True)
             if not fresh:  # check before locking too, so that a refused run creates no files
                 resumed_identity(files, requested, reconcile)
 
-            lock = disk.lock(files.run)
-            try:
-                resumed = None if fresh else resumed_identity(files, requested, reconcile)
-                disk.remove_temporary(files)
-                _back_up_outdated(files, is_new=resumed is None)
-                identity = requested if resumed is None else resumed
+            locks.callback(disk.unlock, disk.lock(files.run))
+            resumed = None if fresh else resumed_identity(files, requested, reconcile)
+            disk.remove_temporary(files)
+            _back_up_outdated(files, is_new=resumed is None)
+            identity = requested if resumed is None else resumed
 
-                # The identity is written after these steps, so that old verdicts never appear under a new one.
-                if resumed is not None and rejudge:
-                    for try_files in (*files.of_all_tries(), files):
-                        requeue_judged(try_files)
-                        rename_waiting(try_files, renamed or {})
-                if continues is not None:  # after a crash, these episodes just end again
-                    identity = _continue_episodes(files, identity, continues)
-                if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
-                    lock = _replace_identity(files, identity, lock)
+            # The identity is written after these steps, so that old verdicts never appear under a new one.
+            if resumed is not None and rejudge:
+                for try_files in (*files.of_all_tries(), files):
+                    requeue_judged(try_files)
+                    rename_waiting(try_files, renamed or {})
+            if continues is not None:  # after a crash, these episodes just end again
+                identity = _continue_episodes(files, identity, continues)
+            if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
+                disk.atomic_write(files.run, [encode_document(identity)], locks=locks)
 
-                if retry_refused:
-                    reopen(files, identity, is_refused)
-                return cls(files, lock, identity, resume(files, on_verdict or (lambda *_: None)))
-            except BaseException:
-                disk.unlock(lock)
-                raise
+            if retry_refused:
+                reopen(files, identity, is_refused)
+            return cls(files, locks, identity, resume(files, on_verdict or (lambda *_: None)))
 
     def open_try(self, feedback: Feedback, number: int) -> RunStore:
         """Create or resume the store for try `number` (2 or later) of the run's samples. The run's settings apply."""
@@ -176,7 +172,7 @@ class RunStore:
     def update_identity(self, identity: JSONObject) -> None:
         """Replace the identity of this run, before samples are added that the old identity does not cover."""
         with self._writing():
-            self._lock = _replace_identity(self.files, identity, self._lock)
+            disk.atomic_write(self.files.run, [encode_document(identity)], locks=self._locks)
             self.identity = identity
 
     def ensure_writable(self) -> None:
@@ -310,13 +306,8 @@ class RunStore:
 
     def close(self) -> None:
         """Sync everything to the disk and release the run. May be called twice."""
-        with self._mutex, ExitStack() as stack:
-            if self._closed:
-                return
+        with self._mutex, self._locks, closing(self._generated), closing(self._samples):
             self._closed = True
-            stack.callback(disk.unlock, self._lock)
-            stack.callback(self._generated.close)
-            stack.callback(self._samples.close)
 
     def __enter__(self) -> RunStore:
         return self
@@ -354,11 +345,3 @@ def _continue_episodes(files: RunFiles, identity: JSONObject, continues: SampleF
     disk.back_up(files, [files.result], copied=[files.samples])
     spans = reopen(files, identity, continues)
     return {**identity, EARLIER_TIMES: [*identity.get(EARLIER_TIMES, ()), *map(asdict, spans.as_times())]}
-
-
-def _replace_identity(files: RunFiles, identity: JSONObject, lock: int) -> int:
-    """Write the identity of a locked run. Returns the lock on the new file and releases the old one."""
-    disk.atomic_write(files.run, [encode_document(identity)])
-    new_lock = disk.lock(files.run)
-    disk.unlock(lock)
-    return new_lock

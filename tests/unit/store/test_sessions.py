@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
@@ -61,6 +62,20 @@ def test_a_missing_file_is_not_locked_and_a_new_identity_stays_locked(files: Run
         store.update_identity({"new": 1})
         assert (store.identity, is_locked(files.run)) == ({"new": 1}, True)
     assert not is_locked(files.run)
+
+
+def test_a_run_is_locked_at_the_moment_that_it_gets_an_identity(
+    files: RunFiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def rename_and_look(source: Path, target: Path) -> None:
+        os.rename(source, target)
+        was_locked.append(is_locked(files.run))
+
+    was_locked: list[bool] = []
+    monkeypatch.setattr(os, "replace", rename_and_look)
+    with RunStore.open(files.result, IDENTITY) as store:
+        store.update_identity({"new": 1})
+    assert was_locked == [True, True]
 
 
 def test_only_the_steps_of_unfinished_episodes_are_kept(files: RunFiles) -> None:
