@@ -271,15 +271,14 @@ def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ())
         number = 1
         while any(os.path.lexists(backup_path(path, number)) for path in (*files.all(), files.tries)):
             number += 1
+        if identity := files.run.read_bytes():  # first, so that nothing is moved if the disk is full
+            atomic_write(backup_path(files.run, number), [identity])
         for path in copied:
             if path.exists():
                 shutil.copyfile(path, backup_path(path, number))
         for path in paths:
             if path.exists():
                 path.rename(backup_path(path, number))
-        identity = files.run.read_bytes()
-        if identity:
-            atomic_write(backup_path(files.run, number), [identity])
 
 
 class Appender:

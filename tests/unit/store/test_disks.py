@@ -184,6 +184,22 @@ def test_a_file_that_may_not_grow(output: Path) -> None:
     assert (output.parent / "x.generated.jsonl").read_bytes().endswith(b"}\n")
 
 
+@pytest.mark.parametrize("option", ["fresh", "rejudge"])
+def test_nothing_is_set_aside_without_room_for_its_identity(output: Path, option: str) -> None:
+    with RunStore.open(output, IDENTITY) as store:
+        store.add_generated(sample(0), MADE)
+        judge(store, sample(0))
+    before = files_in(output.parent)
+    code = (
+        "import pathlib, resource, sys\n"
+        "from halo_forge.store import RunStore\n"
+        "resource.setrlimit(resource.RLIMIT_FSIZE, (10, 10))\n"
+        f"RunStore.open(pathlib.Path(sys.argv[1]), {IDENTITY!r}, {option}=True)\n"
+    )
+    assert "StoreError: cannot write" in run_python(code, output).communicate()[1]
+    assert files_in(output.parent) == before
+
+
 def test_a_torn_part_that_cannot_be_cut_off_is_cut_off_later(output: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(fd: int, data: memoryview) -> int:
         if len(data) < 100:
