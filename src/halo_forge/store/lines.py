@@ -303,8 +303,8 @@ def parse_json(raw: bytes) -> Any:
     """Parse JSON like `json.loads`, but several times as fast. Raises `ValueError` for invalid JSON."""
     try:
         return from_json(raw, allow_inf_nan=False)
-    except ValueError:  # also raised for lone surrogates, NaN and very deep nesting
+    except ValueError:  # also raised for lone surrogates, NaN, very deep nesting and a byte order mark
         try:
-            return json.loads(raw.decode())
+            return json.loads(raw.decode("utf-8-sig"))
         except RecursionError as error:
             raise ValueError("nested too deeply") from error

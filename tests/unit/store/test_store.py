@@ -125,6 +125,14 @@ def test_weird_texts_come_back(output: Path) -> None:
     assert all(line.decode("utf-8") for line in lines[:-1])
 
 
+def test_a_file_that_an_editor_saved_with_a_byte_order_mark_loses_no_sample(output: Path) -> None:
+    with RunStore.open(output, IDENTITY) as store:
+        judge(store, sample(0))
+    store.files.samples.write_text(store.files.samples.read_text("utf-8"), "utf-8-sig", newline="\r\n")
+    with RunStore.open(output, IDENTITY) as store:
+        assert [judged.sample for judged in store.read_judged()] == [sample(0)]
+
+
 def test_a_line_is_on_disk_when_the_call_returns(output: Path) -> None:
     with RunStore.open(output, IDENTITY) as store:
         store.add_generated(sample(0), MADE)
