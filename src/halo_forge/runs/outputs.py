@@ -18,7 +18,7 @@ from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instanc
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
-from halo_forge.store.files import atomic_write, store_errors
+from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, store_errors
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
@@ -149,7 +149,7 @@ def validate_figures_folder(figures: str | None) -> Path | None:
 
 def write_file(path: Path, content: bytes) -> None:
     """Write a file atomically. Missing folders are created."""
-    with store_errors(path):
+    with store_errors(path, ADVICE_FOR_ANY_PATH):
         path.parent.mkdir(parents=True, exist_ok=True)
     atomic_write(path, [content])
 

@@ -21,6 +21,7 @@ from pathlib import Path
 from halo_forge.errors import StoreError
 from halo_forge.types import Feedback
 
+ADVICE_FOR_ANY_PATH = "make it writable, or choose another path"  # if --output may not be what chose the path
 _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".samples.jsonl",
     ".generated.jsonl",
@@ -94,15 +95,14 @@ class RunFiles:
 
 
 @contextmanager
-def store_errors(path: Path) -> Iterator[None]:
-    """Turn an `OSError` raised while writing `path` into a `StoreError`."""
+def store_errors(path: Path, advice: str = "choose another --output") -> Iterator[None]:
+    """Turn an `OSError` raised while writing `path` into a `StoreError`. A full disk has its own advice."""
     try:
         yield
     except OSError as error:
-        hint = "choose another --output"
         if error.errno in _DISK_FULL_ERRNOS:
-            hint = "make room and run the command again, without --fresh: it resumes from what is stored"
-        raise StoreError(f"cannot write {path}: {error.strerror}; {hint}") from error
+            advice = "make room and run the command again; if it had --fresh, leave that out to resume"
+        raise StoreError(f"cannot write {path}: {error.strerror or error}; {advice}") from error
 
 
 def lock(path: Path) -> int:
@@ -181,7 +181,7 @@ def atomic_write(path: Path, chunks: Iterable[bytes], *, locks: ExitStack | None
     With `locks`, the new file is locked before another process can find it, and until that stack is closed.
     """
     temporary = path.with_name(f"{_temporary_prefix(path)}{os.urandom(8).hex()}.tmp")
-    with store_errors(path):
+    with store_errors(path, ADVICE_FOR_ANY_PATH):
         try:
             with temporary.open("xb") as file:
                 file.writelines(chunks)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import time
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from halo_forge.store import (
     RunStore,
     read_samples_file,
 )
+from halo_forge.store.files import atomic_write, store_errors
 from support.storing import IDENTITY, MADE, files_in, judge, output, run_python, sample
 
 __all__ = ["output"]  # fixtures
@@ -73,6 +75,18 @@ def test_a_file_in_the_place_of_a_parent(tmp_path: Path) -> None:
     (tmp_path / "results").write_text("")
     with pytest.raises(StoreError, match=r"cannot write .*choose another --output"):
         RunStore.open(tmp_path / "results" / "x.json", IDENTITY)
+
+
+def test_a_file_that_is_not_chosen_by_output_gets_advice_without_that_option(tmp_path: Path) -> None:
+    with pytest.raises(StoreError, match=r"too long; make it writable, or choose another path$"):
+        atomic_write(tmp_path / ("n" * 300), [])
+
+
+def test_a_folder_that_cannot_be_copied_says_why(tmp_path: Path) -> None:
+    (tmp_path / "tries").mkdir()
+    (tmp_path / "tries" / "link").symlink_to("nowhere")
+    with pytest.raises(StoreError, match="No such file"), store_errors(tmp_path):
+        shutil.copytree(tmp_path / "tries", tmp_path / "copy")
 
 
 def test_where_nothing_can_be_written(small_disk: Path) -> None:
@@ -140,7 +154,7 @@ def test_a_full_disk(small_disk: Path) -> None:
         kept = len(store.judged_keys)
         assert str(caught.value) == (
             f"cannot write {small_disk / 'x.samples.jsonl'}: No space left on device; "
-            "make room and run the command again, without --fresh: it resumes from what is stored"
+            "make room and run the command again; if it had --fresh, leave that out to resume"
         )
         content = (small_disk / "x.samples.jsonl").read_bytes()
         assert content.count(b"\n") == kept > 3

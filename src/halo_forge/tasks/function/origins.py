@@ -78,7 +78,10 @@ def remember_commits(key: str, origin: CommitOrigin) -> None:
 def remember_variables(key: str, variables: Mapping[str, str]) -> None:
     """Store the values of ``--env`` for the tasks of a repository, in a file that only this user can read."""
     file, content = _cache_file(("variables", key)), json.dumps(dict(variables))
-    with store_errors(file), open(file, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
+    with (
+        store_errors(file, "make the cache writable"),
+        open(file, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream,
+    ):
         stream.write(content)
 
 

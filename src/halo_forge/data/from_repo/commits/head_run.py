@@ -163,7 +163,7 @@ def _write_log(key: object, tried: Sequence[tuple[CommandSet, RepeatedRun]]) -> 
         run = result.first
         failed = (f"{test.name}\n{test.message}" for test in run.tests if test.status is Status.FAILED)
         parts += [f"$ {commands.usage}", run.output, *failed, "" if run.tests else run.report]
-    with store_errors(file):
+    with store_errors(file, "make the cache writable"):
         file.parent.mkdir(parents=True, exist_ok=True)
         atomic_write(file, ["\n\n".join(parts).encode(errors="replace")])
     return file
