@@ -9,6 +9,7 @@ For the result ``x.json`` a run keeps these files:
 - ``x.samples.jsonl``: one line for each judged sample.
 - ``x.hardware.jsonl``: hardware measurements, one line for each session.
 - ``x.problems.jsonl``: the run's problems, for readers of the samples.
+- ``x.trackers.jsonl``: what has been logged to MLflow and other trackers.
 - ``x.tries/``: the later tries of samples that failed, see `halo_forge.store.tries`.
 - ``x.json``: the result. Written last.
 

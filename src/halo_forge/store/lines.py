@@ -33,7 +33,7 @@ class Times:
     """When a sample was generated and judged, in Unix seconds; ``None`` if it was not, or if the time is unknown.
 
     A resumed run has pauses, so the session of generation and that of judging are recorded too. Sessions are numbered
-    0, 1, … in the order in which the run was opened. The store fills in the session numbers; callers leave them out.
+    0, 1, …; one that left no sample shares its number with the next. The store fills them in; callers leave them out.
     """
 
     generation_started_at: Seconds | None = None
