@@ -21,6 +21,7 @@ from pathlib import Path
 from halo_forge.errors import StoreError
 from halo_forge.types import Feedback
 
+ADVICE_FOR_ANY_PATH = "make it writable, or choose another path"  # if --output may not be what chose the path
 _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".samples.jsonl",
     ".generated.jsonl",
@@ -94,15 +95,14 @@ class RunFiles:
 
 
 @contextmanager
-def store_errors(path: Path) -> Iterator[None]:
-    """Turn an `OSError` raised while writing `path` into a `StoreError`."""
+def store_errors(path: Path, advice: str = "choose another --output") -> Iterator[None]:
+    """Turn an `OSError` raised while writing `path` into a `StoreError`. A full disk has its own advice."""
     try:
         yield
     except OSError as error:
-        hint = "choose another --output"
         if error.errno in _DISK_FULL_ERRNOS:
-            hint = "make room and run the command again, without --fresh: it resumes from what is stored"
-        raise StoreError(f"cannot write {path}: {error.strerror}; {hint}") from error
+            advice = "make room and run the command again; if it had --fresh, leave that out to resume"
+        raise StoreError(f"cannot write {path}: {error.strerror or error}; {advice}") from error
 
 
 def lock(path: Path) -> int:
@@ -175,15 +175,20 @@ def _is_listed_as_locked(file: os.stat_result) -> bool:
     return name in Path("/proc/locks").read_text()
 
 
-def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
-    """Replace the content of `path` atomically: a reader finds either the old or the new content, complete."""
+def atomic_write(path: Path, chunks: Iterable[bytes], *, locks: ExitStack | None = None) -> None:
+    """Replace the content of `path` atomically: a reader finds either the old or the new content, complete.
+
+    With `locks`, the new file is locked before another process can find it, and until that stack is closed.
+    """
     temporary = path.with_name(f"{_temporary_prefix(path)}{os.urandom(8).hex()}.tmp")
-    with store_errors(path):
+    with store_errors(path, ADVICE_FOR_ANY_PATH):
         try:
             with temporary.open("xb") as file:
                 file.writelines(chunks)
                 file.flush()
                 os.fsync(file.fileno())
+            if locks is not None:
+                locks.callback(unlock, lock(temporary))
             os.replace(temporary, path)
         except BaseException:
             with suppress(OSError):
@@ -266,15 +271,14 @@ def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ())
         number = 1
         while any(os.path.lexists(backup_path(path, number)) for path in (*files.all(), files.tries)):
             number += 1
+        if identity := files.run.read_bytes():  # first, so that nothing is moved if the disk is full
+            atomic_write(backup_path(files.run, number), [identity])
         for path in copied:
             if path.exists():
                 shutil.copyfile(path, backup_path(path, number))
         for path in paths:
             if path.exists():
                 path.rename(backup_path(path, number))
-        identity = files.run.read_bytes()
-        if identity:
-            atomic_write(backup_path(files.run, number), [identity])
 
 
 class Appender:

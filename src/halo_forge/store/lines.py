@@ -33,7 +33,7 @@ class Times:
     """When a sample was generated and judged, in Unix seconds; ``None`` if it was not, or if the time is unknown.
 
     A resumed run has pauses, so the session of generation and that of judging are recorded too. Sessions are numbered
-    0, 1, … in the order in which the run was opened. The store fills in the session numbers; callers leave them out.
+    0, 1, …; one that left no sample shares its number with the next. The store fills them in; callers leave them out.
     """
 
     generation_started_at: Seconds | None = None
@@ -303,8 +303,8 @@ def parse_json(raw: bytes) -> Any:
     """Parse JSON like `json.loads`, but several times as fast. Raises `ValueError` for invalid JSON."""
     try:
         return from_json(raw, allow_inf_nan=False)
-    except ValueError:  # also raised for lone surrogates, NaN and very deep nesting
+    except ValueError:  # also raised for lone surrogates, NaN, very deep nesting and a byte order mark
         try:
-            return json.loads(raw.decode())
+            return json.loads(raw.decode("utf-8-sig"))
         except RecursionError as error:
             raise ValueError("nested too deeply") from error
