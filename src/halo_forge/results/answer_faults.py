@@ -7,6 +7,7 @@ The checks run on every failed sample, so they are cheap patterns, and report no
 from __future__ import annotations
 
 import re
+import zlib
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import islice
@@ -49,6 +50,9 @@ _INSTRUCTION_PREFIXES = tuple(wording.partition("{")[0] for wording in (COMPLETE
 # An answer loops if its last 50 characters occur 4 times within its last 3000.
 _LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000
 _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "test 1", "test 2", …
+# It also loops if zlib shrinks its last 800 bytes to a fifth: "int a = 0;", "int b = 0;", …
+_COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
+_INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
 _MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
 
 
@@ -126,7 +130,10 @@ def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
 
 def _ends_in_a_loop(text: str) -> bool:
     end = _NUMBER.sub("0", text[-_LOOP_WINDOW:])
-    return end.count(end[-_LOOP_UNIT:]) >= _LOOP_REPEATS
+    if end.count(end[-_LOOP_UNIT:]) >= _LOOP_REPEATS:
+        return True
+    unindented = _INDENTATION.sub("", text[-_LOOP_WINDOW:]).encode(errors="replace")[-_COMPRESSED_WINDOW:]
+    return len(unindented) > _LOOP_COMPRESSION * len(zlib.compress(unindented))
 
 
 def _lacks_body(problem: Problem, sample: Sample) -> bool:

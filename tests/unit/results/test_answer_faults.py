@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from string import ascii_lowercase
 from typing import Any
 
 import pytest
@@ -46,6 +47,9 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) []interface{} {\n    return nil\n}\n```", {}, None),
         (CODE, LOOP, CUT, AnswerFault.LOOPS),
+        (CPP, "".join(f"    int {name} = 0;\n" for name in ascii_lowercase * 3), CUT, AnswerFault.LOOPS),
+        (CPP, "    double bill = 0." + "0" * 500, CUT, AnswerFault.LOOPS),
+        (CODE, "codes = {\n" + "".join(f"    '{name}': '{name.upper()}',\n" for name in ascii_lowercase), CUT, None),
         (CODE, LOOP, {}, None),
         (CODE, COMPLETE_FUNCTION.format(language="Python", code=STUB), {}, AnswerFault.REPEATS_PROMPT),
         (PROSE, PROSE.prompt, {}, AnswerFault.REPEATS_PROMPT),
