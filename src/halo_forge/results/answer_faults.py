@@ -85,9 +85,10 @@ _BRACE_SYNTAX = _FunctionSyntax(  # the braces of Go's type interface{} are no b
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
     """The fault of a judged sample, or ``None`` if no `AnswerFault` applies."""
     text = sample.text
-    # In fill-in-the-middle, no code or a bare `pass` may be right.
-    if sample.episode is not None or problem.suffix is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
+    if sample.episode is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
         return None
+    if problem.suffix is not None:  # in fill-in-the-middle, no code or a bare `pass` may be right
+        return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
     if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
         return AnswerFault.CHAT_AS_COMPLETION
     if verdict.passed:
@@ -98,7 +99,7 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
     if _repeats_question(problem, text, verdict):
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
-        return AnswerFault.LOOPS if _ends_in_a_loop(text) and is_code_cut(problem, sample, verdict) else None
+        return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
     return AnswerFault.NO_BODY if _lacks_body(problem, sample) else None
 
 
@@ -126,6 +127,10 @@ def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
         return start.startswith(_INSTRUCTION_PREFIXES)
     question = problem.prompt[: 2 * _QUOTED_CHARACTERS].strip()[:_QUOTED_CHARACTERS]
     return verdict.outcome in _NO_PROGRAM_OUTCOMES and bool(question) and start.startswith(question)
+
+
+def _is_cut_in_a_loop(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
+    return not verdict.passed and is_code_cut(problem, sample, verdict) and _ends_in_a_loop(sample.text)
 
 
 def _ends_in_a_loop(text: str) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from string import ascii_lowercase
 from typing import Any
 
@@ -50,6 +51,8 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CPP, "".join(f"    int {name} = 0;\n" for name in ascii_lowercase * 3), CUT, AnswerFault.LOOPS),
         (CPP, "    double bill = 0." + "0" * 500, CUT, AnswerFault.LOOPS),
         (CODE, "codes = {\n" + "".join(f"    '{name}': '{name.upper()}',\n" for name in ascii_lowercase), CUT, None),
+        (replace(CODE, suffix="    return x\n"), LOOP, CUT | COMPLETION, AnswerFault.LOOPS),
+        (replace(CODE, suffix="    return x\n"), "", COMPLETION, None),
         (CODE, LOOP, {}, None),
         (CODE, COMPLETE_FUNCTION.format(language="Python", code=STUB), {}, AnswerFault.REPEATS_PROMPT),
         (PROSE, PROSE.prompt, {}, AnswerFault.REPEATS_PROMPT),
