@@ -148,7 +148,8 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
-    body_starts = [0] if starts_in_function else []
+    is_outside_function = is_python and "def " not in problem.prompt  # the prompt may be only a comment
+    body_starts = [0] if starts_in_function and not is_outside_function else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
         for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
