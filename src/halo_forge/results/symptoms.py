@@ -33,7 +33,6 @@ _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
     r"|Error: Main method not found"
 )
-_ENDLESS_FAULTS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT, AnswerFault.EMPTY)
 _MAX_REASON_CHARS = 200
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
 # How an answer in the wrong language can fail. An interpreter notices it only at run time.
@@ -103,8 +102,8 @@ class Symptoms:
 
         if (fault := fault_of(problem, sample, verdict)) is not None:
             self.answer_faults[fault].add(sample)
-        if not verdict.passed:
-            self._add_failure(problem, sample, verdict, fault)
+        if not verdict.passed and fault in (None, AnswerFault.CHAT_AS_COMPLETION):  # the others explain the failure
+            self._add_failure(problem, sample, verdict)
 
         # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
         written = sample.text if sample.episode is None else _replies(sample.episode)
@@ -150,7 +149,7 @@ class Symptoms:
             self.only_reasoning.add(sample)
         self._text_hashes[sample.problem_id] = None  # the reasoning may be hidden, so equal texts prove nothing
 
-    def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
+    def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
         # In the `long-context` benchmark, importing the requested value is the model's mistake, not a missing package.
         may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not problem.is_long_context
@@ -165,8 +164,7 @@ class Symptoms:
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
         elif is_code_cut(problem, sample, verdict):
-            if fault not in _ENDLESS_FAULTS:
-                self.cut_off.add(sample)
+            self.cut_off.add(sample)
         elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
             self.no_main.add(sample)
         elif problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR:

@@ -266,6 +266,12 @@ def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
     )
 
 
+def test_an_empty_completion_is_not_also_a_program_without_main() -> None:
+    empty = {"text": "", "form": SampleForm.COMPLETION}
+    found = result(all_right(outcome=Outcome.COMPILE_ERROR, detail="undefined reference to `main'", **empty))
+    assert kinds(found) == [("empty_answers", 10, 20)]
+
+
 def test_java_misses_its_main_only_when_it_starts() -> None:
     detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
     assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
