@@ -492,13 +492,13 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
-    """Warn if many samples failed for one reason, unless another caveat already names that reason."""
+    """Warn if many samples failed for one reason, unless other caveats already explain as many failures."""
     failure, seen = run.result.common_failure, run.symptoms
     simple_causes = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
     faults = (affected for fault, affected in seen.answer_faults.items() if fault is not AnswerFault.CHAT_AS_COMPLETION)
     server_causes = (Affected(seen.refused.total()), seen.anomalies.get(Anomaly.CONTEXT_FULL, Affected()))
     causes = (*simple_causes, *seen.other_languages.values(), *faults, *server_causes)
-    if failure is not None and all(cause.samples < failure.samples for cause in causes):
+    if failure is not None and sum(cause.samples for cause in causes) < failure.samples:
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"

@@ -243,6 +243,14 @@ def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() ->
         ]
 
 
+def test_several_causes_together_may_explain_a_common_failure() -> None:
+    texts = ["<think>\nhm", "```cpp\nint main() {\n" + "int a;\n" * 50, "```cpp\nint main() {"]
+    cut = {"outcome": Outcome.NO_CODE, "finish_reason": FinishReason.LENGTH}
+    found = result([judged(one, index, text=text, **cut) for one in PROBLEMS for index, text in enumerate(texts)])
+    assert found.common_failure is not None
+    assert [kind for kind, _, _ in kinds(found)] == ["only_reasoning", "looping_answers", "cut_off"]
+
+
 def test_a_high_temperature_is_named_before_the_token_limit() -> None:
     nonsense = {"text": "Zebra kettle", "finish_reason": FinishReason.LENGTH}
     samples = [judged(problem, 0, Outcome.NO_CODE, **nonsense) for problem in PROBLEMS]
