@@ -454,7 +454,7 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _is_real_package(name: str, problems: Sequence[Problem]) -> bool:
     """Whether a module is known to exist. Models also invent modules, and that is their own failure."""
-    statement = re.compile(rf"^\s*(?:import|from) {re.escape(name)}\b", re.MULTILINE)
+    statement = re.compile(rf"^[ \t]*(?:import|from(?= \S+ import\b)) {re.escape(name)}\b", re.MULTILINE)
     texts = (text for problem in problems for text in (problem.prompt, problem.tests, problem.solution))
     return name in _COMMON_PACKAGES or any(statement.search(text) for text in texts if text)
 

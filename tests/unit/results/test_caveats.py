@@ -116,6 +116,8 @@ def test_the_token_limit_is_blamed_only_if_it_cut_the_code(text: str, is_cut: bo
     ("prompt", "count", "advice"),
     [
         ("Remove the vowels\nfrom the text", 1, None),
+        ("Remove the vowels\nfrom text and return it", 1, None),
+        ("from text.tools import f\n", 1, "name an environment"),
         ("import text\n", 1, "name an environment"),
         ("p", 5, "unless the model invented it"),
     ],
