@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass, field
 
 from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK, ProgramEnd
+from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.schema import AfterCode
 from halo_forge.types import JSONObject, Problem, Sample, SampleForm, thinking
 
@@ -20,10 +21,9 @@ _TOKEN_LIKE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+
 def could_stop_after_code(run: JSONObject) -> bool:
     """Whether a run with these settings did not use ``--stop-after-code``, but could have."""
     sampling = run.get("sampling")
-    if not sampling or "protocol" in run:
+    if not sampling or "protocol" in run or has_completion_prompts(run):
         return False
-    is_completion = "completion" in (run["model"].get("prompt_style"), sampling.get("prompt_style"))
-    return not is_completion and not sampling.get("stop_after_code") and "agent" not in sampling
+    return not sampling.get("stop_after_code") and "agent" not in sampling
 
 
 @dataclass(slots=True)

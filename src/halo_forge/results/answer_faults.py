@@ -17,7 +17,17 @@ from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
-from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, TestStyle, Verdict
+from halo_forge.types import (
+    FinishReason,
+    JSONObject,
+    Outcome,
+    Problem,
+    PromptStyle,
+    Sample,
+    SampleForm,
+    TestStyle,
+    Verdict,
+)
 from halo_forge.types.languages import Language
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -158,27 +168,31 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)
 
 
+def has_completion_prompts(run: JSONObject) -> bool:
+    """Whether the model of a run with these settings continued a text, instead of answering in a chat."""
+    return any((run.get(part) or {}).get("prompt_style") == PromptStyle.COMPLETION for part in ("model", "sampling"))
+
+
 def remedy(fault: AnswerFault, result: Result) -> str:
     """What to do about a fault that many of a result's samples have."""
     if "sampling" not in result.run:  # the samples came from a file
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"
-    prompt_styles = (result.setting("model", "prompt_style"), result.setting("sampling", "prompt_style"))
-    has_completion_prompts = PromptStyle.COMPLETION in prompt_styles
+    is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
     if fault is AnswerFault.LOOPS:
         penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
-        if has_completion_prompts:
+        if is_completion:
             return penalty
         return f"if this is a base model, give --prompt-style completion; else {penalty}"
     # For the other faults, suspect the prompt's wording first, then its style.
-    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and has_completion_prompts)
+    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and is_completion)
     if depends_on_wording and protocol is not None:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
-    if has_completion_prompts or fault is AnswerFault.CHAT_AS_COMPLETION:
+    if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
         return "--prompt-style completion lets the model continue the function itself"

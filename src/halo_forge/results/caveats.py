@@ -307,7 +307,10 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        advice = _advice_by_source(run, "allow more with --think-budget", "sample them again with a higher token limit")
+        option = (
+            "--max-tokens" if answer_faults.has_completion_prompts(run.result.run) else "--think-budget"
+        )  # which needs a chat
+        advice = _advice_by_source(run, f"allow more with {option}", "sample them again with a higher token limit")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
 
@@ -337,7 +340,7 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     usual = "and code is usually measured at 1 or less"
     if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
         what = f"the temperature is {temperature:g}, {usual}"
-        yield Caveat("high_temperature", what, "try --greedy before you change anything else", samples=samples.total)
+        yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=samples.total)
     elif hot and "sampling" in run.result.run:
         what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
         yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
@@ -416,7 +419,7 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
             f"all samples have the same text for {len(identical)} of {pluralise(len(sampled), 'problem')} although the "
             "temperature is above 0, so pass@k says no more than pass@1 there"
         )
-        advice = "see whether a server replays a cache or ignores seed and temperature, or raise --temperature"
+        advice = "see whether a server replays a cache or ignores seed and temperature, or raise the temperature"
         yield run.problem_caveat("identical_samples", identical, what, advice)
 
 

@@ -337,6 +337,12 @@ def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     assert "own max_tokens" in caveat.advice
 
 
+def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.LENGTH)
+    assert result(samples).caveats[0].advice == "allow more with --think-budget"
+    assert result(samples, prompt_style="completion").caveats[0].advice == "allow more with --max-tokens"
+
+
 def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:
     cut = {"text": "<think>\n", "finish_reason": FinishReason.LENGTH}
     samples = all_right(outcome=Outcome.NO_CODE, anomalies=(Anomaly.CONTEXT_FULL,), **cut)
