@@ -42,9 +42,9 @@ from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, Training
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
-from halo_forge.training.teacher import Teacher
+from halo_forge.training.teacher import Teacher, for_teacher
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Event, Listener, Note, Waiting, waiting
+from halo_forge.types.events import Event, Finished, Listener, Note, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -285,12 +285,17 @@ class PhaseRunner:
         try:
             runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
         except ModelError as error:
-            raise ModelError(f"--teacher, asked with the student's {style} prompts: {error}") from error
+            raise ModelError(
+                f"--teacher, asked with the student's {style} prompts: {for_teacher(str(error))}"
+            ) from error
 
     def _tell_of_teacher(self, event: Event) -> None:
-        """Pass an event on, with advice for the teacher. It does not inherit the student's ``--think-budget``."""
+        """Pass an event on, with advice that works for the teacher."""
         if isinstance(event, Note):
-            event = replace(event, text=event.text.replace("add --think-budget ", "add --teacher-option think-budget="))
+            event = replace(event, text=for_teacher(event.text))
+        elif isinstance(event, Finished):
+            caveats = (replace(caveat, advice=for_teacher(caveat.advice)) for caveat in event.result.caveats)
+            event = Finished(event.result.with_caveats(caveats))
         self.listener(event)
 
     def _is_done(self, output: Path) -> bool:

@@ -37,6 +37,7 @@ from halo_forge.training.job import TrainFigures, loss_start_and_end, read_figur
 from halo_forge.training.phases import is_complete, k_values
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.resume import session_seconds
+from halo_forge.training.teacher import for_teacher
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
 from halo_forge.types.plan import total
 from halo_forge.types.usage import total_usage
@@ -245,6 +246,11 @@ def _as_json(estimate: Estimate) -> JSONObject:
 
 def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
     greedy = greedy_test(plan, paths)
+    cycles = [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)]
+    if plan.teacher is not None:
+        for caveat in cycles[0]["drawn"].get("caveats", ()):
+            caveat["advice"] = for_teacher(caveat["advice"])
+
     return {
         "model": plan.model,
         **({} if plan.teacher is None else {"teacher": _teacher_record(paths.cycle(1).samples)}),
@@ -252,7 +258,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "final_model": str(paths.cycle(chosen).final_model),
         "resumed": resumed,
         "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
-        "cycles": [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)],
+        "cycles": cycles,
         "sham": _cycle_record(paths.sham) if is_complete(paths.sham_result) else None,
         "base_dev": sampling_figures(paths.base_dev) if paths.base_dev.exists() else None,
         "test": _test_metrics(paths) if plan.test else None,

@@ -5,6 +5,7 @@ The teacher's samples are an ordinary run. `halo_forge.training.examples` rewrit
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -22,6 +23,14 @@ _SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_p
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
+# An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
+_ADVISED_OPTION = re.compile(r"--(think-budget|max-tokens|repetition-penalty|request-field)( (?=\d))?")
+
+
+def for_teacher(advice: str) -> str:
+    """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
+    advice = advice.replace("add --retry-refused", "start over with --fresh")
+    return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
 
 
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:

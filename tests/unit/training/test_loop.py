@@ -43,7 +43,7 @@ from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
-from halo_forge.types.events import ignore
+from halo_forge.types.events import Finished, ignore
 from support.rafting import WRONG, candidate
 from support.running import Events, write_lines, write_problems
 
@@ -467,3 +467,5 @@ def test_a_teacher_whose_thinking_is_cut_is_advised_its_own_option(tmp_path: Pat
     sampling = replace(runner(replace(PLAN, train_prompts=str(problems)), tmp_path), listener=events)
     sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, tmp_path / "r.json", None)
     assert events.alarms[-1].endswith("add --teacher-option think-budget=8192 --fresh")
+    (finished,) = events.of(Finished)
+    assert finished.result.warnings[0].endswith("allow more with --teacher-option think-budget.")

@@ -11,8 +11,21 @@ from halo_forge.results.raft_run import Dropped
 from halo_forge.training.examples import split_thinking, with_thinking
 from halo_forge.training.select import SelectionRules, select, select_randomly
 from halo_forge.training.spec import RaftSettings
+from halo_forge.training.teacher import for_teacher
 from halo_forge.types import Sample, thinking
 from support.rafting import candidate
+
+
+@pytest.mark.parametrize(
+    ("advice", "expected"),
+    [
+        ("--repetition-penalty 1.1 ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
+        ("choose a provider with --request-field", "choose a provider with --teacher-option request-field"),
+        ("fix it, and add --retry-refused", "fix it, and start over with --fresh"),
+    ],
+)
+def test_advice_for_the_teacher_names_options_of_the_training_commands(advice: str, expected: str) -> None:
+    assert for_teacher(advice) == expected
 
 
 def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_thinking() -> None:
