@@ -16,7 +16,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
-from halo_forge.results.answer_faults import AnswerFault
+from halo_forge.results.answer_faults import AnswerFault, has_completion_prompts
 from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
@@ -307,9 +307,7 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        option = (
-            "--max-tokens" if answer_faults.has_completion_prompts(run.result.run) else "--think-budget"
-        )  # which needs a chat
+        option = "--max-tokens" if has_completion_prompts(run.result.run) else "--think-budget"  # a budget needs a chat
         advice = _advice_by_source(run, f"allow more with {option}", "sample them again with a higher token limit")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 

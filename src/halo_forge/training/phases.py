@@ -285,9 +285,8 @@ class PhaseRunner:
         try:
             runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
         except ModelError as error:
-            raise ModelError(
-                f"--teacher, asked with the student's {style} prompts: {for_teacher(str(error))}"
-            ) from error
+            reason = for_teacher(str(error))
+            raise ModelError(f"--teacher, asked with the student's {style} prompts: {reason}") from error
 
     def _tell_of_teacher(self, event: Event) -> None:
         """Pass an event on, with advice that works for the teacher."""
