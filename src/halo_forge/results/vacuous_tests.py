@@ -22,10 +22,12 @@ def has_vacuous_test(tests: str) -> bool:
     return only_prints or any(map(_is_vacuous, _statements(tree)))
 
 
-def _statements(node: ast.AST) -> list[ast.AST]:
-    """The statements within `node`, except ``try`` and ``with`` blocks, which may exist to raise an exception."""
-    children = [child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr | ast.Try | ast.With)]
-    return [*children, *(inner for child in children for inner in _statements(child))]
+def _statements(tree: ast.AST) -> list[ast.AST]:
+    """The statements within `tree`, except ``try`` and ``with`` blocks, which may exist to raise an exception."""
+    found = [tree]
+    for node in found:  # the list grows; recursion would overflow on a long chain of elif
+        found += (child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr | ast.Try | ast.With))
+    return found
 
 
 def _is_vacuous(node: ast.AST) -> bool:

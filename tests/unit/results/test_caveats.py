@@ -162,6 +162,7 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert (\n    f(1) == 2\n), 'message'", False),
         ("print(f(1) == 2)\nassert f(1) == 2", False),
         ("with pytest.raises(TypeError):\n    f(1) == 2", False),
+        pytest.param("if a: pass\n" + "elif b: pass\n" * 600 + "else:\n    f(1) == 2", True, id="long elif"),
         ("assert (f(1) ==", False),
     ],
 )
