@@ -140,7 +140,7 @@ def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
 
 
 def _is_cut_in_a_loop(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
-    return not verdict.passed and is_code_cut(problem, sample, verdict) and _ends_in_a_loop(sample.text)
+    return not verdict.passed and _ends_in_a_loop(sample.text) and is_code_cut(problem, sample, verdict)
 
 
 def _ends_in_a_loop(text: str) -> bool:

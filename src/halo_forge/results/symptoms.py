@@ -100,10 +100,11 @@ class Symptoms:
             self._add_only_reasoning(sample)
             return
 
-        if (fault := fault_of(problem, sample, verdict)) is not None:
+        fault = fault_of(problem, sample, verdict)
+        if fault is AnswerFault.CHAT_AS_COMPLETION:  # unlike the other faults, it causes no failure
             self.answer_faults[fault].add(sample)
-        if not verdict.passed and fault in (None, AnswerFault.CHAT_AS_COMPLETION):  # the others explain the failure
-            self._add_failure(problem, sample, verdict)
+        if not verdict.passed:
+            self._add_failure(problem, sample, verdict, fault)
 
         # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
         written = sample.text if sample.episode is None else _replies(sample.episode)
@@ -149,7 +150,7 @@ class Symptoms:
             self.only_reasoning.add(sample)
         self._text_hashes[sample.problem_id] = None  # the reasoning may be hidden, so equal texts prove nothing
 
-    def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
+    def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
         # In the `long-context` benchmark, importing the requested value is the model's mistake, not a missing package.
         may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not problem.is_long_context
@@ -159,6 +160,8 @@ class Symptoms:
             self.filtered.add(sample)
         elif may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
             self.missing_modules[match[1] or match[2]].add(sample)
+        elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
+            self.answer_faults[fault].add(sample)
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):

@@ -283,6 +283,13 @@ def test_an_empty_completion_is_not_also_a_program_without_main() -> None:
     assert kinds(found) == [("empty_answers", 10, 20)]
 
 
+def test_a_missing_package_explains_a_failure_before_a_fault_of_the_answer() -> None:
+    stub = {"text": "// TODO", "form": SampleForm.COMPLETION, "detail": "ModuleNotFoundError: No module named 'numpy'"}
+    problems = [replace(problem, cases=(), tests="}") for problem in PROBLEMS]
+    failed = [judged(problem, 2, Outcome.RUNTIME_ERROR, **stub) for problem in problems]
+    assert kinds(result([*all_right(), *failed], problems)) == [("missing_package", 10, 10)]
+
+
 def test_java_misses_its_main_only_when_it_starts() -> None:
     detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
     assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
