@@ -63,6 +63,7 @@ _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "
 # It also loops if zlib shrinks its last 800 bytes to a fifth: "int a = 0;", "int b = 0;", …
 _COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
 _INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
+_ADVISED_PENALTY = 1.1
 _MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
 
 
@@ -182,7 +183,9 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
     if fault is AnswerFault.LOOPS:
-        penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
+        has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY
+        option = "a higher --repetition-penalty" if has_penalty else f"--repetition-penalty {_ADVISED_PENALTY}"
+        penalty = f"{option} ends most loops, and a higher token limit does not"
         if is_completion:
             return penalty
         return f"if this is a base model, give --prompt-style completion; else {penalty}"

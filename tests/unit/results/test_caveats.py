@@ -254,6 +254,12 @@ def test_several_causes_together_may_explain_a_common_failure() -> None:
     assert [kind for kind, _, _ in kinds(found)] == ["only_reasoning", "looping_answers", "cut_off"]
 
 
+@pytest.mark.parametrize(("penalty", "advice"), [(None, "--repetition-penalty 1.1"), (1.1, "a higher --repetition")])
+def test_no_penalty_is_advised_that_the_run_already_has(penalty: float | None, advice: str) -> None:
+    loops = all_right(outcome=Outcome.NO_CODE, text="Hm, well. " * 50, finish_reason=FinishReason.LENGTH)
+    assert advice in result(loops, repetition_penalty=penalty).caveats[0].advice
+
+
 def test_a_high_temperature_is_named_before_the_token_limit() -> None:
     nonsense = {"text": "Zebra kettle", "finish_reason": FinishReason.LENGTH}
     samples = [judged(problem, 0, Outcome.NO_CODE, **nonsense) for problem in PROBLEMS]
