@@ -7,6 +7,7 @@ The checks run on every failed sample, so they are cheap patterns, and report no
 from __future__ import annotations
 
 import re
+import zlib
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import islice
@@ -16,7 +17,17 @@ from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
-from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, TestStyle, Verdict
+from halo_forge.types import (
+    FinishReason,
+    JSONObject,
+    Outcome,
+    Problem,
+    PromptStyle,
+    Sample,
+    SampleForm,
+    TestStyle,
+    Verdict,
+)
 from halo_forge.types.languages import Language
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -49,6 +60,10 @@ _INSTRUCTION_PREFIXES = tuple(wording.partition("{")[0] for wording in (COMPLETE
 # An answer loops if its last 50 characters occur 4 times within its last 3000.
 _LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000
 _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "test 1", "test 2", …
+# It also loops if zlib shrinks its last 800 bytes to a fifth: "int a = 0;", "int b = 0;", …
+_COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
+_INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
+_ADVISED_PENALTY = 1.1
 _MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
 
 
@@ -81,9 +96,10 @@ _BRACE_SYNTAX = _FunctionSyntax(  # the braces of Go's type interface{} are no b
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
     """The fault of a judged sample, or ``None`` if no `AnswerFault` applies."""
     text = sample.text
-    # In fill-in-the-middle, no code or a bare `pass` may be right.
-    if sample.episode is not None or problem.suffix is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
+    if sample.episode is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
         return None
+    if problem.suffix is not None:  # in fill-in-the-middle, no code or a bare `pass` may be right
+        return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
     if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
         return AnswerFault.CHAT_AS_COMPLETION
     if verdict.passed:
@@ -94,7 +110,7 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
     if _repeats_question(problem, text, verdict):
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
-        return AnswerFault.LOOPS if _ends_in_a_loop(text) and is_code_cut(problem, sample, verdict) else None
+        return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
     return AnswerFault.NO_BODY if _lacks_body(problem, sample) else None
 
 
@@ -124,9 +140,16 @@ def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
     return verdict.outcome in _NO_PROGRAM_OUTCOMES and bool(question) and start.startswith(question)
 
 
+def _is_cut_in_a_loop(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
+    return not verdict.passed and _ends_in_a_loop(sample.text) and is_code_cut(problem, sample, verdict)
+
+
 def _ends_in_a_loop(text: str) -> bool:
     end = _NUMBER.sub("0", text[-_LOOP_WINDOW:])
-    return end.count(end[-_LOOP_UNIT:]) >= _LOOP_REPEATS
+    if end.count(end[-_LOOP_UNIT:]) >= _LOOP_REPEATS:
+        return True
+    unindented = _INDENTATION.sub("", text[-_LOOP_WINDOW:]).encode(errors="replace")[-_COMPRESSED_WINDOW:]
+    return len(unindented) > _LOOP_COMPRESSION * len(zlib.compress(unindented))
 
 
 def _lacks_body(problem: Problem, sample: Sample) -> bool:
@@ -136,7 +159,8 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
-    body_starts = [0] if starts_in_function else []
+    is_outside_function = is_python and "def " not in problem.prompt  # the prompt may be only a comment
+    body_starts = [0] if starts_in_function and not is_outside_function else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
         for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
@@ -145,27 +169,33 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)
 
 
+def has_completion_prompts(run: JSONObject) -> bool:
+    """Whether the model of a run with these settings continued a text, instead of answering in a chat."""
+    return any((run.get(part) or {}).get("prompt_style") == PromptStyle.COMPLETION for part in ("model", "sampling"))
+
+
 def remedy(fault: AnswerFault, result: Result) -> str:
     """What to do about a fault that many of a result's samples have."""
     if "sampling" not in result.run:  # the samples came from a file
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"
-    prompt_styles = (result.setting("model", "prompt_style"), result.setting("sampling", "prompt_style"))
-    has_completion_prompts = PromptStyle.COMPLETION in prompt_styles
+    is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
     if fault is AnswerFault.LOOPS:
-        penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
-        if has_completion_prompts:
+        has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY
+        option = "a higher --repetition-penalty" if has_penalty else f"--repetition-penalty {_ADVISED_PENALTY}"
+        penalty = f"{option} ends most loops, and a higher token limit does not"
+        if is_completion:
             return penalty
         return f"if this is a base model, give --prompt-style completion; else {penalty}"
     # For the other faults, suspect the prompt's wording first, then its style.
-    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and has_completion_prompts)
+    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and is_completion)
     if depends_on_wording and protocol is not None:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
-    if has_completion_prompts or fault is AnswerFault.CHAT_AS_COMPLETION:
+    if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
         return "--prompt-style completion lets the model continue the function itself"

@@ -16,7 +16,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
-from halo_forge.results.answer_faults import AnswerFault
+from halo_forge.results.answer_faults import AnswerFault, has_completion_prompts
 from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
@@ -307,7 +307,8 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        advice = _advice_by_source(run, "allow more with --think-budget", "sample them again with a higher token limit")
+        option = "--max-tokens" if has_completion_prompts(run.result.run) else "--think-budget"  # a budget needs a chat
+        advice = _advice_by_source(run, f"allow more with {option}", "sample them again with a higher token limit")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
 
@@ -337,7 +338,7 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     usual = "and code is usually measured at 1 or less"
     if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
         what = f"the temperature is {temperature:g}, {usual}"
-        yield Caveat("high_temperature", what, "try --greedy before you change anything else", samples=samples.total)
+        yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=samples.total)
     elif hot and "sampling" in run.result.run:
         what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
         yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
@@ -416,7 +417,7 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
             f"all samples have the same text for {len(identical)} of {pluralise(len(sampled), 'problem')} although the "
             "temperature is above 0, so pass@k says no more than pass@1 there"
         )
-        advice = "see whether a server replays a cache or ignores seed and temperature, or raise --temperature"
+        advice = "see whether a server replays a cache or ignores seed and temperature, or raise the temperature"
         yield run.problem_caveat("identical_samples", identical, what, advice)
 
 
@@ -454,7 +455,7 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _is_real_package(name: str, problems: Sequence[Problem]) -> bool:
     """Whether a module is known to exist. Models also invent modules, and that is their own failure."""
-    statement = re.compile(rf"^\s*(?:import|from) {re.escape(name)}\b", re.MULTILINE)
+    statement = re.compile(rf"^[ \t]*(?:import|from(?= \S+ import\b)) {re.escape(name)}\b", re.MULTILINE)
     texts = (text for problem in problems for text in (problem.prompt, problem.tests, problem.solution))
     return name in _COMMON_PACKAGES or any(statement.search(text) for text in texts if text)
 
@@ -492,13 +493,13 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
-    """Warn if many samples failed for one reason, unless another caveat already names that reason."""
+    """Warn if many samples failed for one reason, unless other caveats already explain as many failures."""
     failure, seen = run.result.common_failure, run.symptoms
     simple_causes = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
     faults = (affected for fault, affected in seen.answer_faults.items() if fault is not AnswerFault.CHAT_AS_COMPLETION)
     server_causes = (Affected(seen.refused.total()), seen.anomalies.get(Anomaly.CONTEXT_FULL, Affected()))
     causes = (*simple_causes, *seen.other_languages.values(), *faults, *server_causes)
-    if failure is not None and all(cause.samples < failure.samples for cause in causes):
+    if failure is not None and sum(cause.samples for cause in causes) < failure.samples:
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"

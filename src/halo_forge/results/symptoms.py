@@ -33,7 +33,6 @@ _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
     r"|Error: Main method not found"
 )
-_ENDLESS_FAULTS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT, AnswerFault.EMPTY)
 _MAX_REASON_CHARS = 200
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
 # How an answer in the wrong language can fail. An interpreter notices it only at run time.
@@ -101,7 +100,8 @@ class Symptoms:
             self._add_only_reasoning(sample)
             return
 
-        if (fault := fault_of(problem, sample, verdict)) is not None:
+        fault = fault_of(problem, sample, verdict)
+        if fault is AnswerFault.CHAT_AS_COMPLETION:  # unlike the other faults, it causes no failure
             self.answer_faults[fault].add(sample)
         if not verdict.passed:
             self._add_failure(problem, sample, verdict, fault)
@@ -160,13 +160,14 @@ class Symptoms:
             self.filtered.add(sample)
         elif may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
             self.missing_modules[match[1] or match[2]].add(sample)
+        elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
+            self.answer_faults[fault].add(sample)
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
         elif is_code_cut(problem, sample, verdict):
-            if fault not in _ENDLESS_FAULTS:
-                self.cut_off.add(sample)
+            self.cut_off.add(sample)
         elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
             self.no_main.add(sample)
         elif problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR:

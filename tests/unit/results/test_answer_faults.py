@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from string import ascii_lowercase
 from typing import Any
 
 import pytest
@@ -40,12 +42,18 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CODE, f"```python\n{STUB}    passed = x\n```", {}, None),
         (CODE, f"```python\n{STUB}", CUT, None),
         (CODE, "    # TODO\n    pass\n", COMPLETION, AnswerFault.NO_BODY),
+        (replace(CODE, prompt="# Write f.\n", entry_point=None), "\ndef f(x):\n    return 0\n", COMPLETION, None),
         (CODE, "return 0\n", COMPLETION, None),
         (Problem("p", "# Print 1.\n", Language.PYTHON, prompt_is_code=True), "\nprint(2)\n", COMPLETION, None),
         (CPP, "```cpp\nint f(int x) {\n    // Your code here\n}\n```", {}, AnswerFault.NO_BODY),
         (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) []interface{} {\n    return nil\n}\n```", {}, None),
         (CODE, LOOP, CUT, AnswerFault.LOOPS),
+        (CPP, "".join(f"    int {name} = 0;\n" for name in ascii_lowercase * 3), CUT, AnswerFault.LOOPS),
+        (CPP, "    double bill = 0." + "0" * 500, CUT, AnswerFault.LOOPS),
+        (CODE, "codes = {\n" + "".join(f"    '{name}': '{name.upper()}',\n" for name in ascii_lowercase), CUT, None),
+        (replace(CODE, suffix="    return x\n"), LOOP, CUT | COMPLETION, AnswerFault.LOOPS),
+        (replace(CODE, suffix="    return x\n"), "", COMPLETION, None),
         (CODE, LOOP, {}, None),
         (CODE, COMPLETE_FUNCTION.format(language="Python", code=STUB), {}, AnswerFault.REPEATS_PROMPT),
         (PROSE, PROSE.prompt, {}, AnswerFault.REPEATS_PROMPT),

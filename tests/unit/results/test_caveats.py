@@ -116,6 +116,8 @@ def test_the_token_limit_is_blamed_only_if_it_cut_the_code(text: str, is_cut: bo
     ("prompt", "count", "advice"),
     [
         ("Remove the vowels\nfrom the text", 1, None),
+        ("Remove the vowels\nfrom text and return it", 1, None),
+        ("from text.tools import f\n", 1, "name an environment"),
         ("import text\n", 1, "name an environment"),
         ("p", 5, "unless the model invented it"),
     ],
@@ -160,6 +162,7 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert (\n    f(1) == 2\n), 'message'", False),
         ("print(f(1) == 2)\nassert f(1) == 2", False),
         ("with pytest.raises(TypeError):\n    f(1) == 2", False),
+        pytest.param("if a: pass\n" + "elif b: pass\n" * 600 + "else:\n    f(1) == 2", True, id="long elif"),
         ("assert (f(1) ==", False),
     ],
 )
@@ -243,6 +246,20 @@ def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() ->
         ]
 
 
+def test_several_causes_together_may_explain_a_common_failure() -> None:
+    texts = ["<think>\nhm", "```cpp\nint main() {\n" + "int a;\n" * 50, "```cpp\nint main() {"]
+    cut = {"outcome": Outcome.NO_CODE, "finish_reason": FinishReason.LENGTH}
+    found = result([judged(one, index, text=text, **cut) for one in PROBLEMS for index, text in enumerate(texts)])
+    assert found.common_failure is not None
+    assert [kind for kind, _, _ in kinds(found)] == ["only_reasoning", "looping_answers", "cut_off"]
+
+
+@pytest.mark.parametrize(("penalty", "advice"), [(None, "--repetition-penalty 1.1"), (1.1, "a higher --repetition")])
+def test_no_penalty_is_advised_that_the_run_already_has(penalty: float | None, advice: str) -> None:
+    loops = all_right(outcome=Outcome.NO_CODE, text="Hm, well. " * 50, finish_reason=FinishReason.LENGTH)
+    assert advice in result(loops, repetition_penalty=penalty).caveats[0].advice
+
+
 def test_a_high_temperature_is_named_before_the_token_limit() -> None:
     nonsense = {"text": "Zebra kettle", "finish_reason": FinishReason.LENGTH}
     samples = [judged(problem, 0, Outcome.NO_CODE, **nonsense) for problem in PROBLEMS]
@@ -264,6 +281,19 @@ def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
     assert (
         kinds(summarize(ProblemSet("p", "here", (problem,)), [no_code], (1,), RUN | {"tools": {"mcs": "1"}}, 1)) == []
     )
+
+
+def test_an_empty_completion_is_not_also_a_program_without_main() -> None:
+    empty = {"text": "", "form": SampleForm.COMPLETION}
+    found = result(all_right(outcome=Outcome.COMPILE_ERROR, detail="undefined reference to `main'", **empty))
+    assert kinds(found) == [("empty_answers", 10, 20)]
+
+
+def test_a_missing_package_explains_a_failure_before_a_fault_of_the_answer() -> None:
+    stub = {"text": "// TODO", "form": SampleForm.COMPLETION, "detail": "ModuleNotFoundError: No module named 'numpy'"}
+    problems = [replace(problem, cases=(), tests="}") for problem in PROBLEMS]
+    failed = [judged(problem, 2, Outcome.RUNTIME_ERROR, **stub) for problem in problems]
+    assert kinds(result([*all_right(), *failed], problems)) == [("missing_package", 10, 10)]
 
 
 def test_java_misses_its_main_only_when_it_starts() -> None:
@@ -319,6 +349,12 @@ def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     found = summarize(problems, [first], (1,), {**RUN, "tries": 2, "sampling": {"temperature": 0}}, 1)
     (caveat,) = with_tries(found, problems, [(1, first), (2, cut)], None).caveats
     assert "own max_tokens" in caveat.advice
+
+
+def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.LENGTH)
+    assert result(samples).caveats[0].advice == "allow more with --think-budget"
+    assert result(samples, prompt_style="completion").caveats[0].advice == "allow more with --max-tokens"
 
 
 def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:
