@@ -30,6 +30,7 @@ from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
+from halo_forge.training.raft import loop
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
     StoredDefaults,
@@ -146,6 +147,16 @@ def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monk
         (tmp_path / "baseline.run.json").write_text(json.dumps({"model": {"engine": engine}}))
         run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")
     assert [spec.engine for spec in specs] == ["auto", "transformers"]
+
+
+def test_a_student_that_calls_tools_is_tried_on_the_dev_problems_before_the_teacher_is_paid(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    specs = executed(monkeypatch, missing=1)
+    ours = cycles(replace(PLAN, test=(), teacher=Teacher("big")), tmp_path)
+    with pytest.raises(PhaseFailed):
+        loop.run(replace(ours, runner=replace(ours.runner, as_gguf=nullcontext)), 0)
+    assert [spec.model for spec in specs] == ["base"]
 
 
 def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

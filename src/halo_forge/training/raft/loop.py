@@ -321,11 +321,11 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
     if plan.test:
         progress.phase("baseline: the test problems")
         _evaluate(cycles, plan.base, "test", paths.baseline)
-    if plan.teacher is not None and calls_tools:
-        cycles.draw(1)
     if plan.dev and not plan.is_of_earlier_release:
         progress.phase("baseline: the dev problems")
         _evaluate(cycles, plan.base, "dev", paths.base_dev)
+    if plan.teacher is not None and calls_tools:
+        cycles.draw(1)
 
     for number in range(1, plan.cycles + 1):
         cycles.run(number)
