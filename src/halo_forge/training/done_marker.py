@@ -17,6 +17,7 @@ from halo_forge.store import files
 from halo_forge.store.lines import encode_document
 
 NAME = "DONE.json"
+_MISSING_OR_DAMAGED = (OSError, ValueError, KeyError, TypeError, AttributeError)
 
 
 def mark_complete(directory: Path, parts: Iterable[str]) -> None:
@@ -38,11 +39,12 @@ def unlist_folder(directory: Path, part: str) -> None:
 
 
 def recorded_sizes(directory: Path) -> dict[Path, int]:
-    """The size of each file when the directory was marked as complete; empty if it was not."""
-    if not (directory / NAME).exists():
+    """The size of each file when the directory was marked as complete; empty if the mark is missing or damaged."""
+    try:
+        file_records = json.loads((directory / NAME).read_bytes())["files"]
+        return {directory / name: record["bytes"] for name, record in file_records.items()}
+    except _MISSING_OR_DAMAGED:
         return {}
-    file_records = json.loads((directory / NAME).read_bytes())["files"]
-    return {directory / name: record["bytes"] for name, record in file_records.items()}
 
 
 def is_complete(directory: Path) -> bool:
@@ -50,7 +52,7 @@ def is_complete(directory: Path) -> bool:
     try:
         file_records = json.loads((directory / NAME).read_bytes())["files"]
         return all(os.path.getsize(directory / name) == record["bytes"] for name, record in file_records.items())
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except _MISSING_OR_DAMAGED:
         return False
 
 

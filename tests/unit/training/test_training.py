@@ -285,6 +285,7 @@ def test_another_content_of_the_same_size(finished: Path) -> None:
 @pytest.mark.parametrize("content", ["", "{", "[]", "{}", '{"files": []}', '{"files": {"a.json": 7}}', "null"])
 def test_a_damaged_list(finished: Path, content: str) -> None:
     (finished / done_marker.NAME).write_text(content)
+    assert done_marker.recorded_sizes(finished) == {}  # the other files are still recognised as ours
     assert not done_marker.is_complete(finished)
     with pytest.raises(StoreError, match="not complete"):
         done_marker.verify(finished)
