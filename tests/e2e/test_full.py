@@ -229,7 +229,7 @@ def test_where_nothing_is_right_nothing_is_trained(shared: CommandLine, follows_
         assert not any("final_model" in name for name in found)
         drawn.append({name: what for name, what in found.items() if "samples" in name or "baseline" in name})
     assert drawn[0] == drawn[1] != {}
-    advised = answer.complaint.partition("repeat the command with ")[2].split()
+    advised = answer.complaint.partition("resume the run (without --fresh) with ")[2].split()
     assert advised[:2] == ["--keep", "best"]
     if follows_advice:
         followed = shared(*command, *advised, timeout=600)

@@ -17,6 +17,7 @@ from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.advice import why_nothing_was_kept
 from halo_forge.training.select import SelectionRules, TrainingCandidate, select
 from halo_forge.training.spec import RaftSettings
+from halo_forge.training.teacher import Teacher
 from halo_forge.training.trial import check_enough_steps
 from halo_forge.types import FinishReason, Outcome
 from halo_forge.types.events import Note
@@ -29,17 +30,19 @@ def drawn(problems: int, outcome: Outcome, finish: FinishReason = FinishReason.S
     return [candidate(f"p{n}", index, outcome, finish=finish) for n in range(problems) for index in range(4)]
 
 
-def advice(candidates: list[TrainingCandidate], rules: SelectionRules) -> str:
+def advice(candidates: list[TrainingCandidate], rules: SelectionRules, plan: Plan = PLAN) -> str:
     selected_with = partial(select, candidates, lambda one: one.sample.text)
     assert not selected_with(rules).kept
-    return why_nothing_was_kept(replace(PLAN, rules=rules), selected_with)
+    return why_nothing_was_kept(replace(plan, rules=rules), candidates, selected_with)
 
 
 @pytest.mark.parametrize("problems", [1, 5])
 @pytest.mark.parametrize(("outcome", "first"), [(ACCEPTED, "solved-above"), (WRONG, "keep")])
 def test_the_advised_options_give_enough_to_train_on(outcome: Outcome, first: str, problems: int) -> None:
     candidates = drawn(problems, outcome)
-    options = dict(re.findall(r"--([a-z-]+) (\w+)", advice(candidates, SelectionRules())))
+    said = advice(candidates, SelectionRules())
+    assert "without --fresh" in said  # which would draw all samples again
+    options = dict(re.findall(r"--([a-z-]+) (\w+)", said))
     assert next(iter(options)) == first
     settings = RaftSettings(**{name.replace("-", "_"): value for name, value in options.items()})
     rules = SelectionRules(Keep(settings.keep), solved_above=settings.solved_above)
@@ -53,6 +56,7 @@ def test_the_advised_options_give_enough_to_train_on(outcome: Outcome, first: st
     [
         (drawn(3, Outcome.COMPILE_ERROR), "(12 not good enough), so there is nothing to learn from; start over"),
         (drawn(3, ACCEPTED, FinishReason.LENGTH), "a higher --max-tokens"),
+        (drawn(3, Outcome.NO_CODE, FinishReason.LENGTH), "a higher --max-tokens"),
     ],
 )
 def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidate], says: str, keep: Keep) -> None:
@@ -60,6 +64,11 @@ def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidat
     assert says in said
     assert "--keep" not in said
     assert "--solved-above" not in said
+
+
+def test_a_teacher_that_was_cut_off_is_advised_its_own_limit() -> None:
+    said = advice(drawn(3, ACCEPTED, FinishReason.LENGTH), SelectionRules(), replace(PLAN, teacher=Teacher("big")))
+    assert said.endswith("a higher --teacher-option max-tokens")
 
 
 def test_references_count_towards_enough_steps() -> None:

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep, References
 from halo_forge.training.plan import Plan
-from halo_forge.training.select import SelectionRules, TrainingSelection
+from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection
+from halo_forge.types import FinishReason
 
 
-def why_nothing_was_kept(plan: Plan, select_with: Callable[[SelectionRules], TrainingSelection]) -> str:
+def why_nothing_was_kept(
+    plan: Plan, candidates: Sequence[TrainingCandidate], select_with: Callable[[SelectionRules], TrainingSelection]
+) -> str:
     """The message for a selection that is empty under the plan's rules."""
     dropped = select_with(plan.rules).dropped
     reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
@@ -20,9 +23,13 @@ def why_nothing_was_kept(plan: Plan, select_with: Callable[[SelectionRules], Tra
         if kept_count := len(select_with(rules).kept):
             remedy = plan.training.remedy(kept_count, plan.processes)
             all_options = options if remedy is None else f"{options} {remedy}"
-            return f"{message}; repeat the command with {all_options}"
-    if Dropped.CUT_OFF in dropped:
-        limit = "--max-steps or --max-tokens" if plan.settings.is_agent else "--max-tokens"
+            return f"{message}; resume the run (without --fresh) with {all_options}"
+
+    # A wrong sample is dropped as not good enough, even if it was cut off.
+    cut_count = sum(candidate.sample.finish_reason is FinishReason.LENGTH for candidate in candidates)
+    if Dropped.CUT_OFF in dropped or 2 * cut_count > len(candidates):
+        tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
+        limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
         return f"{message}; start over (--fresh) with a higher {limit}"
     if Dropped.NOT_GOOD_ENOUGH in dropped:
         teacher = "a --teacher" if plan.teacher is None else "another --teacher"
