@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import ProblemFileError
+from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint, among
@@ -120,6 +120,19 @@ def test_problems_that_cannot_be_judged_are_not_held_out(tmp_path: Path) -> None
     parts = execute._choose_problems(spec, events.append).parts
     assert {one.id for one in (*parts.dev, *parts.test)} <= {"a", "b", "c"}
     assert sum("can't be judged" in event.text for event in events) == 2
+
+    (tmp_path / "ids").write_text("d\n")
+    untestable = spec.model_copy(update={"only": tmp_path / "ids", "train_prompts": "demo-train"})
+    with pytest.raises(UserError, match="no test problem can be judged"):
+        execute._choose_problems(untestable, ignore)
+
+
+def test_the_size_of_the_test_set_is_that_without_learned_problems(tmp_path: Path) -> None:
+    spec, events = FullSpec(model="m"), list[Event]()
+    problems = execute._choose_problems(spec, events.append)
+    execute._fit_to_run(spec, problems, [Fingerprint.of(problems.parts.test[0])], RunPaths(tmp_path), events.append)
+    (size,) = (event.text for event in events if "the test set has" in event.text)
+    assert "has 15 problems" in size
 
 
 def test_a_data_set_of_problems_is_known_by_its_name() -> None:

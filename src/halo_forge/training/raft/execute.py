@@ -209,6 +209,9 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     if problems.revision == RULES_REVISION:
         parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
         parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
+    if 0 < len(parts.test) < FEW_TEST_PROBLEMS:
+        size = f"the test set has {pluralise(len(parts.test), 'problem')}"
+        listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
 
     others = {}
     learned_afterwards = [*learned, *map(Fingerprint.of, parts.train)] if problems.others else []
@@ -299,13 +302,12 @@ def _choose_problems(spec: _Spec, listener: Listener) -> _Problems:
     test = parts.test if train_prompts is None else sets[0].problems
     dev = without_faults(parts.dev, "the dev set", listener)
     parts = Split(parts.train, dev, without_faults(test, "the test set", listener))
+    if test and not parts.test:
+        raise UserError(f"--prompts {name}: no test problem can be judged; see why with halo-forge data check")
 
     reject_infilling_problems((*parts.train, *parts.dev, *parts.test), "training")
     if {problem.hash for problem in parts.train} & {problem.hash for problem in parts.test}:
         without_duplicates(parts, ignore, is_one_set=train_prompts is None)  # refuses a plain mistake before a download
-    if 0 < len(parts.test) < FEW_TEST_PROBLEMS:
-        size = f"the test set has {pluralise(len(parts.test), 'problem')}"
-        listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
     if (warning := shown_tests_warning(parts.train)) is not None:
         listener(Note(warning))
     if not spec.allow_in_process:
