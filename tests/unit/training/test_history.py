@@ -26,6 +26,7 @@ from halo_forge.training.raft import execute
 from halo_forge.training.references import passing_references
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
+from halo_forge.types import Language
 from halo_forge.types.events import Event, ignore
 from support.rafting import problem
 
@@ -133,6 +134,13 @@ def test_the_size_of_the_test_set_is_that_without_learned_problems(tmp_path: Pat
     execute._fit_to_run(spec, problems, [Fingerprint.of(problems.parts.test[0])], RunPaths(tmp_path), events.append)
     (size,) = (event.text for event in events if "the test set has" in event.text)
     assert "has 15 problems" in size
+
+
+def test_an_unreadable_problem_does_not_add_a_language_to_its_set() -> None:
+    demo = load_problems("demo")
+    cpp, unreadable = replace(PROSE, language=Language.CPP), replace(PROSE, id="b", fault="it has no tests")
+    main = execute._Problems((replace(demo, problems=(cpp, unreadable)),), Split((), (), ()))
+    assert not execute._same_language(replace(demo, problems=(PROSE,)), main)
 
 
 def test_a_data_set_of_problems_is_known_by_its_name() -> None:

@@ -186,8 +186,9 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
 
 
 def _same_language(other: ProblemSet, problems: _Problems) -> bool:
-    languages = {problem.language for problem in problems.sets[0].problems}
-    return all(problem.language in languages for problem in other.problems)
+    """Problems with a fault do not count: one that could not be read is in Python, whatever its set's language."""
+    languages = {problem.language for problem in problems.sets[0].problems if problem.fault is None}
+    return all(problem.language in languages for problem in other.problems if problem.fault is None)
 
 
 def _fit_to_run(
