@@ -45,7 +45,7 @@ from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import ignore
-from support.rafting import WRONG, candidate
+from support.rafting import WRONG, candidate, problem
 from support.running import Events, write_lines, write_problems
 
 PLAN = Plan(
@@ -454,6 +454,17 @@ def test_a_run_stays_ours_if_nothing_is_kept_after_an_interrupted_training(tmp_p
     first.log.write_text("step 1")
     ours._write_selection(first, TrainingSelection((), {}))
     assert all(output.obstacle() is None for output in raft_outputs(ours.paths, exports=False))
+
+
+@pytest.mark.parametrize(("fault", "notes"), [(None, 1), ("its tests can't be read", 0)])
+def test_references_are_advised_only_if_they_can_be_judged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str | None, notes: int
+) -> None:
+    monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
+    ours, events = cycles(PLAN, tmp_path), Events()
+    unsolved = {"a": replace(problem("a", "Print 1."), solution="print(1)", fault=fault)}
+    replace(ours, problems=unsolved, runner=replace(ours.runner, listener=events))._advise_references(1)
+    assert len(events) == notes
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:

@@ -122,7 +122,7 @@ class Cycles:
         if self.plan.rules.references is not References.NONE or self.plan.settings.is_agent:
             return
         unsolved = [self.problems[name] for name in self._unsolved(self.candidates(number))]
-        count = sum(problem.solution is not None and not problem.is_tree for problem in unsolved)
+        count = sum(p.solution is not None and p.fault is None and not p.is_tree for p in unsolved)
         if 2 * count > len(self.problems):
             what = f"{count} of {len(self.problems)} problems are unsolved, and have a reference"
             self.runner.listener(Note(f"note: {what}; --references unsolved learns those too"))
