@@ -254,8 +254,8 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
     remove_killed_trials(paths.root)
-    counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
-    listener(Note(counts))
+    to_train = pluralise(len(plan.train), "problem")
+    listener(Note(f"{to_train} to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"))
     listener(Planned(planned))
     for note in notes:
         listener(Note(f"plan: {note}"))

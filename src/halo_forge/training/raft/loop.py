@@ -134,12 +134,11 @@ class Cycles:
                 drop_merged_weights(self.paths.cycle(number))
 
     def draw(self, number: int) -> None:
-        """Draw and judge the samples of a cycle. Until some are kept, those without a verdict are judged again."""
+        """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
         if _kept_count(cycle_paths) and not runner.rejudges_earlier:  # later cycles train on these samples too
             return
 
-        cycle_paths.root.mkdir(parents=True, exist_ok=True)
         title = f"cycle {number} of {plan.cycles}: drawing samples"
         ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
