@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import ProblemFileError
+from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint, among
@@ -26,6 +26,7 @@ from halo_forge.training.raft import execute
 from halo_forge.training.references import passing_references
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
+from halo_forge.types import Language
 from halo_forge.types.events import Event, ignore
 from support.rafting import problem
 
@@ -120,6 +121,26 @@ def test_problems_that_cannot_be_judged_are_not_held_out(tmp_path: Path) -> None
     parts = execute._choose_problems(spec, events.append).parts
     assert {one.id for one in (*parts.dev, *parts.test)} <= {"a", "b", "c"}
     assert sum("can't be judged" in event.text for event in events) == 2
+
+    (tmp_path / "ids").write_text("d\n")
+    untestable = spec.model_copy(update={"only": tmp_path / "ids", "train_prompts": "demo-train"})
+    with pytest.raises(UserError, match="no test problem can be judged"):
+        execute._choose_problems(untestable, ignore)
+
+
+def test_the_size_of_the_test_set_is_that_without_learned_problems(tmp_path: Path) -> None:
+    spec, events = FullSpec(model="m"), list[Event]()
+    problems = execute._choose_problems(spec, events.append)
+    execute._fit_to_run(spec, problems, [Fingerprint.of(problems.parts.test[0])], RunPaths(tmp_path), events.append)
+    (size,) = (event.text for event in events if "the test set has" in event.text)
+    assert "has 15 problems" in size
+
+
+def test_an_unreadable_problem_does_not_add_a_language_to_its_set() -> None:
+    demo = load_problems("demo")
+    cpp, unreadable = replace(PROSE, language=Language.CPP), replace(PROSE, id="b", fault="it has no tests")
+    main = execute._Problems((replace(demo, problems=(cpp, unreadable)),), Split((), (), ()))
+    assert not execute._same_language(replace(demo, problems=(PROSE,)), main)
 
 
 def test_a_data_set_of_problems_is_known_by_its_name() -> None:

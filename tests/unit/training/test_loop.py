@@ -30,6 +30,7 @@ from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
+from halo_forge.training.raft import loop
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
     StoredDefaults,
@@ -44,7 +45,7 @@ from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
-from support.rafting import WRONG, candidate
+from support.rafting import WRONG, candidate, problem
 from support.running import Events, write_lines, write_problems
 
 PLAN = Plan(
@@ -146,6 +147,16 @@ def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monk
         (tmp_path / "baseline.run.json").write_text(json.dumps({"model": {"engine": engine}}))
         run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")
     assert [spec.engine for spec in specs] == ["auto", "transformers"]
+
+
+def test_a_student_that_calls_tools_is_tried_on_the_dev_problems_before_the_teacher_is_paid(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    specs = executed(monkeypatch, missing=1)
+    ours = cycles(replace(PLAN, test=(), teacher=Teacher("big")), tmp_path)
+    with pytest.raises(PhaseFailed):
+        loop.run(replace(ours, runner=replace(ours.runner, as_gguf=nullcontext)), 0)
+    assert [spec.model for spec in specs] == ["base"]
 
 
 def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -443,6 +454,17 @@ def test_a_run_stays_ours_if_nothing_is_kept_after_an_interrupted_training(tmp_p
     first.log.write_text("step 1")
     ours._write_selection(first, TrainingSelection((), {}))
     assert all(output.obstacle() is None for output in raft_outputs(ours.paths, exports=False))
+
+
+@pytest.mark.parametrize(("fault", "notes"), [(None, 1), ("its tests can't be read", 0)])
+def test_references_are_advised_only_if_they_can_be_judged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str | None, notes: int
+) -> None:
+    monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
+    ours, events = cycles(PLAN, tmp_path), Events()
+    unsolved = {"a": replace(problem("a", "Print 1."), solution="print(1)", fault=fault)}
+    replace(ours, problems=unsolved, runner=replace(ours.runner, listener=events))._advise_references(1)
+    assert len(events) == notes
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:

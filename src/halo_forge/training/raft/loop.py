@@ -90,7 +90,7 @@ class Cycles:
         if not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not _kept_count(cycle_paths):
-            raise TrainingError(why_nothing_was_kept(self.plan, partial(self._select, number)))
+            raise TrainingError(why_nothing_was_kept(self.plan, self.candidates(number), partial(self._select, number)))
         self._advise_references(number)
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
 
@@ -122,7 +122,7 @@ class Cycles:
         if self.plan.rules.references is not References.NONE or self.plan.settings.is_agent:
             return
         unsolved = [self.problems[name] for name in self._unsolved(self.candidates(number))]
-        count = sum(problem.solution is not None and not problem.is_tree for problem in unsolved)
+        count = sum(p.solution is not None and p.fault is None and not p.is_tree for p in unsolved)
         if 2 * count > len(self.problems):
             what = f"{count} of {len(self.problems)} problems are unsolved, and have a reference"
             self.runner.listener(Note(f"note: {what}; --references unsolved learns those too"))
@@ -134,12 +134,11 @@ class Cycles:
                 drop_merged_weights(self.paths.cycle(number))
 
     def draw(self, number: int) -> None:
-        """Draw and judge the samples of a cycle. Until some are kept, those without a verdict are judged again."""
+        """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
         if _kept_count(cycle_paths) and not runner.rejudges_earlier:  # later cycles train on these samples too
             return
 
-        cycle_paths.root.mkdir(parents=True, exist_ok=True)
         title = f"cycle {number} of {plan.cycles}: drawing samples"
         ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
@@ -321,11 +320,11 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
     if plan.test:
         progress.phase("baseline: the test problems")
         _evaluate(cycles, plan.base, "test", paths.baseline)
-    if plan.teacher is not None and calls_tools:
-        cycles.draw(1)
     if plan.dev and not plan.is_of_earlier_release:
         progress.phase("baseline: the dev problems")
         _evaluate(cycles, plan.base, "dev", paths.base_dev)
+    if plan.teacher is not None and calls_tools:
+        cycles.draw(1)
 
     for number in range(1, plan.cycles + 1):
         cycles.run(number)
