@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
-from halo_forge.errors import quote_path
+from halo_forge.errors import pluralise, quote_path
 from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
@@ -128,7 +128,10 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(common) < len(all_ids):
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
-        hint = f", where {unjudged} samples are missing or not judged; run its command again" if unjudged else ""
+        hint = ""
+        if unjudged and lacking.setting("problems", "count") != lacking.total:  # otherwise its set is smaller
+            subject = pluralise(unjudged, "sample is", "samples are")
+            hint = f", where {subject} missing or not judged; run its command again"
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
             f"in {lacking.path}{hint})"

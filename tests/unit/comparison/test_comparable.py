@@ -156,6 +156,15 @@ def test_a_problem_that_could_not_be_judged_is_said_so() -> None:
     assert found.endswith("(p2 is not in b.json, where 4 samples are missing or not judged; run its command again)")
 
 
+@pytest.mark.parametrize(
+    ("count", "hint"), [(2, ""), (3, ", where 1 sample is missing or not judged; run its command again")]
+)
+def test_running_again_is_advised_only_if_that_adds_a_problem(count: int, hint: str) -> None:
+    smaller = changed(result("b", PAIRS[:2], RUN | {"problems": {"count": count}}), unscored=1)
+    (found,) = obstacles([result("a", PAIRS), smaller])
+    assert found.endswith(f"(p2 is not in b.json{hint})")
+
+
 def test_problems_without_a_hash_go_by_name() -> None:
     bare = {name: count.model_copy(update={"hash": None}) for name, count in counts(PAIRS).items()}
     assert obstacles([result("a", PAIRS), changed(result("b", PAIRS), problems=bare)]) == []
