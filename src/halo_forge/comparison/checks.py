@@ -17,7 +17,7 @@ from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
-from halo_forge.results.tries import AfterTries
+from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, DEFAULTS
 
@@ -80,7 +80,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_differing_settings(results, _may_differ(results)),
         *_sandbox_note(results),
         *_energy_note(results),
-        *(f"{result.path}: its tokens and its cost are estimates" for result in results if result.tokens.estimated),
+        *(f"{r.path}: its tokens and its cost are estimates" for r in results if first_try(r).tokens.estimated),
     ]
 
 

@@ -124,6 +124,11 @@ def test_rates_after_tries_need_the_same_feedback() -> None:
     assert (obstacles(after), remarks(after)) == (["feedback: full in a.json, errors in b.json"], [])
 
 
+def test_estimated_tokens_are_still_estimates_after_several_tries() -> None:
+    after = AfterTries.of(measured("a", {"tries": 2}, tokens={"estimated": 1}), 2)
+    assert remarks([after]) == ["a.json: its tokens and its cost are estimates"]
+
+
 def test_token_limits_are_an_obstacle_or_only_a_note() -> None:
     results = [measured("a"), measured("b", sampling(max_tokens=99))]
     assert obstacles(results) == ["max tokens: 512 in a.json, 99 in b.json"]
