@@ -352,6 +352,6 @@ def _list_names(names: Sequence[str]) -> str:
 
 def _show(*values: Any) -> list[str]:
     """The values as short texts, in which a reader can see how they differ."""
-    is_plain = all(value.isprintable() and value == value.strip() for value in values if isinstance(value, str))
+    is_plain = all(text and text.isprintable() and text == text.strip() for text in values if isinstance(text, str))
     texts = [value if is_plain and isinstance(value, str) else json.dumps(value).removesuffix(".0") for value in values]
     return [excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts]

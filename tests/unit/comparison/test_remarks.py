@@ -160,6 +160,7 @@ def test_the_order_of_the_keys_in_a_setting_does_not_matter() -> None:
         (["x" * 99 + "tabs", "x" * 99 + "spaces", "y"], [f"…{'x' * 30}tabs", f"…{'x' * 30}spaces", "y"]),
         (["x" * 99, "x" * 99 + "\n"], [f'…{"x" * 30}"', f'…{"x" * 30}\\n"']),
         (["x", "x "], ['"x"', '"x "']),
+        ([None, ""], ["null", '""']),
         ([1.0, 1.0000001], ["1", "1.0000001"]),
     ],
 )
