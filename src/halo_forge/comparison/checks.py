@@ -151,8 +151,9 @@ def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, 
         distinct = {_comparison_key(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
         if len(distinct) < 2 or (keys == ("verifier",) and _same_judge(results)):
             continue
-        if keys == _PROMPTS and len({_comparison_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
-            continue  # the note on the programs says more
+        programs = {_comparison_key(result.setting(*_AGENT, "program")) for result in results if result.path in values}
+        if keys == _PROMPTS and len(programs) >= len(distinct):
+            continue  # the prompts differ only between programs, and the note on those says more
         readable = {file: None if keys == _PROMPTS else _without_hash(value) for file, value in values.items()}
         if len(set(map(_comparison_key, readable.values()))) > 1:
             yield _values_by_file(label, readable)

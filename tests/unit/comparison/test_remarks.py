@@ -108,6 +108,13 @@ def test_agents_estimates_and_unfinished_runs_get_a_note(fields: dict[str, Any],
     assert remarks([measured("a"), measured("b", **fields)]) == [note]
 
 
+@pytest.mark.parametrize("third", [{}, agent(prompts="3d", program="y")])
+def test_a_third_result_does_not_hide_that_one_program_had_different_prompts(third: Any) -> None:
+    runs = {"a": agent(prompts="1f", program="x"), "b": agent(prompts="2e", program="x"), "c": third}
+    notes = remarks([measured(name, run) for name, run in runs.items()])
+    assert any(note.startswith("the agent's prompts: not the same in a.json") for note in notes)
+
+
 def test_a_single_result_gets_no_note_on_its_tries_or_its_progress() -> None:
     assert remarks([measured("a", {"tries": 2}, unfinished={"state": "running"})]) == []
 
