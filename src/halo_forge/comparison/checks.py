@@ -200,7 +200,7 @@ def _prompt_revision_warning(results: Sequence[Result]) -> Iterator[str]:
     prompted_results = [result for result in results if prompt_revision_of(result.run) is not None]
     revisions = {result.path: prompt_revision_of(result.run) for result in prompted_results}
     # Agents and protocols have prompts of their own. For them, revisions differ only in the default for thinking.
-    has_own_prompts = all(result.agent is not None or result.setting("protocol") for result in prompted_results)
+    has_own_prompts = all(result.setting(*_AGENT) or result.setting("protocol") for result in prompted_results)
     has_thinking_switch = any(result.setting("model", "thinking") is not None for result in prompted_results)
     if has_thinking_switch or not has_own_prompts:
         advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
