@@ -213,7 +213,7 @@ def _prompt_style_notes(results: Sequence[Result]) -> Iterator[str]:
     yield from _if_different("prompts", styles)
     switches = {result.path: result.setting("model", "thinking") for result in results}
     thinking = {path: "on" if is_on else "off" for path, is_on in switches.items() if is_on is not None}
-    advice = "; to leave that out of the difference, give --thinking"
+    advice = "; to leave that out of the difference, give all the same --thinking"
     yield from _if_different("WARNING: measured with and without thinking", thinking, advice)
 
 

@@ -38,7 +38,7 @@ REVISIONS = (
 )
 THINKING = (
     "WARNING: measured with and without thinking: on in a.json, off in b.json; to leave that out of the difference, "
-    "give --thinking"
+    "give all the same --thinking"
 )
 PROTOCOLS = (
     "WARNING: measured with different protocols (prompt, program, limits): halo-forge's own in a.json, x in b.json"
