@@ -1,8 +1,7 @@
 """Checks whether results may be compared: reasons against it, and notes for the reader if they may.
 
-Settings that affect verdicts, or how much a model could write, have to be the same. Settings that belong to the model
-(temperature, prompt) may differ, which is noted. Settings that a file does not state cannot be checked, which is noted
-too.
+Settings that affect verdicts, and ``--max-tokens``, have to be the same. Settings that belong to the model, such as
+temperature and prompt, may differ. A note reports such differences, and the settings that only some files state.
 """
 
 from __future__ import annotations
@@ -35,8 +34,8 @@ _MUST_MATCH: dict[tuple[str, ...], str] = {
 }
 _ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
 _LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
-# Never reported as "not set": these ``sampling`` keys have their own check, or only say where other values came from.
-_NEVER_IMPLIED = ("max_tokens", "stop_after_code", "from_model", "left_to_server")
+# These ``sampling`` keys have their own check, are expected to differ, or only say where other values came from.
+_NOT_NOTED = ("prompt_revision", "stop_after_code", "seed", "from_model", "left_to_server")
 _MAX_LISTED_NAMES = 3
 _MAX_VALUE_CHARS = 60
 _UNKNOWN = object()
@@ -294,7 +293,7 @@ def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
         for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
         for name in as_object(result.setting(*group))
-        if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in ("seed", "prompt_revision")
+        if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in _NOT_NOTED
     }
 
 
@@ -315,7 +314,7 @@ def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
     match path:
         case (name,) if name in DEFAULTS and name not in ALWAYS_RECORDED:
             return DEFAULTS[name]
-        case ("sampling", name) if "sampling" in result.run and name not in _NEVER_IMPLIED:
+        case ("sampling", name) if "sampling" in result.run and path != _MAX_TOKENS:
             return "not set"
         case ("sampling", "agent", "program") if result.setting(*_AGENT):
             return "halo-forge's own"
