@@ -243,7 +243,8 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
 def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if strict and confined sandboxes are mixed. docs/reference/sandbox.md lists their differences."""
     tiers = {result.path: tier for result in results if isinstance(tier := _setting(result, _TIER), str)}
-    if {Tier.STRICT, Tier.CONFINED} <= set(tiers.values()):
+    tiers |= {result.path: "strict and confined" for result in results if result.setting("sandbox", "also")}
+    if len(set(tiers.values()) - {Tier.UNSAFE}) > 1:
         yield _values_by_file("sandbox", tiers)
 
 

@@ -79,6 +79,11 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             ["WARNING: the later tries had different feedback: full in a.json, errors in b.json", FIRST_TRY],
         ),
         ({}, {"sandbox": {"tier": "confined"}}, ["sandbox: strict in a.json, confined in b.json"]),
+        (
+            {},
+            {"sandbox": {"tier": "strict", "also": ["confined"]}},
+            ["sandbox: strict in a.json, strict and confined in b.json"],
+        ),
         (agent(max_steps=5), agent(max_steps=9), ["the agent's max steps: 5 in a.json, 9 in b.json"]),
         (agent(prompts="1f"), agent(prompts="2e"), ["the agent's prompts: not the same in a.json and b.json"]),
         (
