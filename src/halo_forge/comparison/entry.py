@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import product
 
 from halo_forge._util.files import stem
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
-from halo_forge.comparison.checks import obstacles, remarks, token_limits
+from halo_forge.comparison.checks import common_problems, obstacles, remarks, token_limits
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.gathering import gather
 from halo_forge.comparison.grid import Cells, as_grid
@@ -191,17 +192,17 @@ def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
 
 
 def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
-    """Raise an error unless every problem has enough samples for the first k, which the significance test uses."""
+    """Raise an error unless the compared problems have enough samples for the first k, which the test uses."""
     if not ks or min(ks) < 1:
         raise UserError("--k needs at least one number, and k starts at 1")
     k = ks[0]
-    for result in results:
-        for name, problem in (result.problems or {}).items():
-            if problem.n < k:
-                raise ResultFileError(
-                    f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
-                    f"{problem.n}; put another k first in --k, or run it with more --samples"
-                )
+    for result, name in product(results, common_problems(results)):
+        if result.problems and result.unfinished is None and (samples := result.problems[name].n) < k:
+            advice = "run it with more --samples" if "sampling" in result.run else "judge a file with more samples"
+            raise ResultFileError(
+                f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
+                f"{samples}; put another k first in --k, or {advice}"
+            )
 
 
 def _as_text(baseline: ResultSource, results: Sequence[Result]) -> str:

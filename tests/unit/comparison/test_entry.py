@@ -171,6 +171,18 @@ def test_a_refusal_lists_six_reasons_and_force_keeps_all(limits: int, end: str) 
     assert compare([a, b], force=True).forced == tuple(reasons)
 
 
+def test_k_needs_enough_samples_only_of_the_problems_that_are_tested() -> None:
+    a = result("a", COUNTS)
+    assert side_by_side([a, result("b", [*COUNTS, (1, 1)])], ks=(2,), force=True).pairs[0].problems == 2
+    running = changed(result("b", [(2, 1), (1, 1)]), unfinished={"state": "running"})
+    assert [row.pass_at_k[2].value for row in side_by_side([a, running], ks=(2,)).rows] == [1, None]
+
+
+def test_more_samples_are_advised_with_an_option_only_if_the_command_has_it() -> None:
+    assert refusal(side_by_side, [result("a", COUNTS)], ks=(3,)).endswith("or run it with more --samples")
+    assert refusal(side_by_side, [result("a", COUNTS, {})], ks=(3,)).endswith("or judge a file with more samples")
+
+
 def test_a_table_needs_a_result_and_its_gate_a_second_model() -> None:
     assert refusal(leaderboard, {}) == refusal(side_by_side, [])
     message = refusal(leaderboard, {("a", "x"): GRID[0]}, rule=Rule.of("better", None))
