@@ -232,7 +232,8 @@ def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
     """The name of the one result that `baseline` refers to: by its path, its name in the table, or its file name."""
     names = [result.name for result in results]
     paths, stems = [os.path.realpath(result.path) for result in results], [stem(result.path) for result in results]
-    file_name = None if os.path.dirname(baseline) else stem(baseline)  # old/x.json does not stand for new/x.json
+    is_path = os.path.dirname(baseline) or os.path.isfile(baseline)  # old/x.json and ./x.json are not new/x.json
+    file_name = None if is_path else stem(baseline)
     for key, candidates in ((os.path.realpath(baseline), paths), (baseline, names), (file_name, stems)):
         if key is not None and candidates.count(key) == 1:
             return names[candidates.index(key)]

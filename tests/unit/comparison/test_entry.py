@@ -228,6 +228,8 @@ def test_a_baseline_in_another_folder_does_not_stand_for_its_namesake() -> None:
     *named, other = write("new/tuned", "new/base", "old/base")
     assert compare(named, baseline="base.json").baseline == "base"
     assert refusal(compare, named, baseline=other).startswith("--baseline old/base.json: not one of these results")
+    write("base")
+    assert refusal(compare, named, baseline="base.json").startswith("--baseline base.json: not one of these results")
 
 
 def test_the_folder_of_a_decision_keeps_its_baseline_even_if_that_is_the_later_stage() -> None:
