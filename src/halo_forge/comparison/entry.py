@@ -74,7 +74,7 @@ def tabulate(
     if (cells := as_grid(results)) is None:
         return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if baseline is not None:
-        baseline = _find_model(_as_text(baseline, results), cells)
+        baseline = _find_model(baseline, cells)
     return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
@@ -220,12 +220,15 @@ def _as_text(baseline: ResultSource, results: Sequence[Result]) -> str:
     raise UserError("the baseline is not one of the results to compare")
 
 
-def _find_model(baseline: str, cells: Cells) -> str:
-    """The model that `baseline` names, or one of whose results it names; else `baseline` itself."""
+def _find_model(baseline: ResultSource, cells: Cells) -> str:
+    """The model that `baseline` names, or else one of whose results it names; else `baseline` as a text."""
+    if any(baseline == model for model, _ in cells):
+        return str(baseline)
+    text = _as_text(baseline, list(cells.values()))
     for (model, _), result in cells.items():
-        if baseline in (model, result.name) or os.path.realpath(baseline) == os.path.realpath(result.path):
+        if text == result.name or os.path.realpath(text) == os.path.realpath(result.path):
             return model
-    return baseline
+    return text
 
 
 def _find_baseline(baseline: str, results: Sequence[Result]) -> str:

@@ -108,6 +108,8 @@ def test_the_baseline_is_found_by_path_name_file_name_or_object() -> None:
 
 def test_the_baseline_of_a_table_is_a_model_or_one_of_its_results() -> None:
     assert [board_of(GRID, baseline=baseline).baseline for baseline in ("b", "./b-y.json", GRID[4])] == ["b"] * 3
+    named_like_b = changed(GRID[0], path="b.json")
+    assert [board_of([named_like_b, *GRID[1:]], baseline=one).baseline for one in ("b", named_like_b)] == ["b", "a"]
     board = board_of(GRID, baseline="c")
     assert [comparison.baseline for comparison in board.benchmarks.values()] == ["c", "a"]  # c has no result on y
     assert refusal(compare, GRID, baseline="z") == "--baseline z: not one of these results; there are a, b, c"
