@@ -84,7 +84,7 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
             continue
         a, b = results[pair.a], results[pair.b]
         gaps = _observations(a, b, ids, comparison.k)
-        samples = min(n for n, _ in sample_counts(a, ids) + sample_counts(b, ids))
+        samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
         candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
@@ -150,7 +150,7 @@ def _row(
         samples=sum(judged for judged, _ in observed),
         pass_rate=_pass_rate(result) if len(problems) == result.total else Estimate(None, None, None, len(problems), 0),
         pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
-        rerun_se={k: rerun_standard_error(counts, k) for k in ks},
+        rerun_se={k: rerun_standard_error(observed, k) for k in ks},
         metrics={metric.name: metric.mean(counts, groups) for metric in metrics},
         compile_rate=_compile_rate(result, problems, groups),
         caveats=caveats,
@@ -240,7 +240,7 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
-    """`sample_counts` without the estimated passes of tries that have no verdict, because those solve nothing."""
+    """`sample_counts` as they were judged: without the estimated passes of tries that have no verdict, nor scaled up."""
     tries = result.max_tries if isinstance(result, AfterTries) else 1
     return [(problem.n, problem.passed_within(tries)) for problem in _problems(first_try(result), ids)]
 
@@ -298,11 +298,11 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
     alpha_share = _interim_alpha_share(a, b)
     groups = _groups(a, b, ids)
     test = difference(counts_a, counts_b, k, ALPHA * alpha_share, groups)
-    rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
-    observed = zip(ids, _observed_counts(a, ids), _observed_counts(b, ids), strict=True)
+    observed_a, observed_b = _observed_counts(a, ids), _observed_counts(b, ids)
+    rerun_a, rerun_b = rerun_standard_error(observed_a, k), rerun_standard_error(observed_b, k)
     changes = [
         Change(name, a_passed, a_samples, b_passed, b_samples)
-        for name, (a_samples, a_passed), (b_samples, b_passed) in observed
+        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(ids, observed_a, observed_b, strict=True)
     ]
     changes.sort(key=lambda change: -abs(change.a_passed / change.a_samples - change.b_passed / change.b_samples))
     # These have the sign of a's pass rate minus b's, without rounding errors.

@@ -283,6 +283,14 @@ def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() ->
     assert (candidate.samples_needed, candidate.samples_may_decide) == (needed, True)
 
 
+def test_a_try_without_a_verdict_does_not_shrink_the_error_of_a_rerun() -> None:
+    second_tries = [{2: {"n": 2, "c": 1}}] * 2  # three samples of each problem need that try
+    results = [with_fields(result(name, [(4, 1)] * 2, RUN | {"tries": 2}), tries=second_tries) for name in "ab"]
+    comparison = side_by_side(results, tries=2)
+    assert comparison.rows[0].rerun_se[1] == pytest.approx(math.sqrt(2 / 12) / 2)  # 2 of 4 have a variance of 1/12
+    assert comparison.pairs[0].rerun_se == pytest.approx(math.sqrt(4 / 12) / 2)
+
+
 def test_a_try_without_a_verdict_solves_no_problem() -> None:
     def after_two(name: str, *second_tries: Any) -> Result:
         return with_fields(result(name, [(3, 0), (3, 0)], RUN | {"tries": 2}), tries=list(second_tries))
