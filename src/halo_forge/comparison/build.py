@@ -11,13 +11,14 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
+from statistics import fmean
 from typing import TypeVar
 
 from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import difference, group_means, holm, score_gaps, widen_interval
+from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
@@ -83,7 +84,7 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
             candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
             continue
         a, b = results[pair.a], results[pair.b]
-        gaps = _observations(a, b, ids, comparison.k)
+        gaps = list(map(fmean, _grouped_gaps(a, b, ids, comparison.k)))
         samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
         candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
@@ -224,8 +225,8 @@ def _tested_pairs(results: Sequence[Result], baseline: str, ids: Sequence[str], 
     corrected = holm(list(p_values.values()))
     not_significant = sum(p_holm > ALPHA for p_holm in corrected)
     for index, p_holm in zip(p_values, corrected, strict=True):
-        a, b = matchups[index]
-        pairs[index] = _with_significance(pairs[index], _observations(a, b, ids, k), p_holm, not_significant)
+        grouped_gaps = _grouped_gaps(*matchups[index], ids, k)
+        pairs[index] = _with_significance(pairs[index], grouped_gaps, p_holm, not_significant)
     return tuple(pairs)
 
 
@@ -251,12 +252,12 @@ def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
     return [("problem", name) if group is None else (group,) for name, group in zip(ids, group_names, strict=True)]
 
 
-def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
+def _grouped_gaps(a: Result, b: Result, ids: Sequence[str], k: int) -> list[list[float]]:
     gaps = score_gaps(sample_counts(a, ids), sample_counts(b, ids), k)
-    return group_means(gaps, _groups(a, b, ids))
+    return by_group(gaps, _groups(a, b, ids))
 
 
-def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_significant: int) -> Pair:
+def _with_significance(pair: Pair, grouped_gaps: Sequence[list[float]], p_holm: float, not_significant: int) -> Pair:
     """A copy of `pair` with its verdict, and with an interval and a detectable gap that agree with that verdict.
 
     Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%.
@@ -265,6 +266,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     this number, so all of these pairs count as tested at that level.
     """
     low, high = pair.low, pair.high
+    gaps = list(map(fmean, grouped_gaps))
     alpha = pair.look_alpha or ALPHA
     too_few_differ = 0 < differing(gaps) < fewest_differing(ALPHA)  # then the t interval is too narrow
     excludes_0 = low is not None and high is not None and (low > 0 or high < 0)
@@ -272,7 +274,10 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     holm_alpha = alpha if p_holm <= ALPHA else alpha / not_significant
     if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
         low, high = widen_interval(low, high, gaps, holm_alpha if excludes_0 else alpha)
-    detectable = power(gaps, holm_alpha, is_detected=distinguishable)
+    # The test adds up each group's gaps, so a large group weighs more. These values have the difference as their mean.
+    group_size = fmean(map(len, grouped_gaps))
+    weighted_gaps = [math.fsum(group) / group_size for group in grouped_gaps]
+    detectable = power(weighted_gaps, holm_alpha, is_detected=distinguishable)
     needed = detectable.problems_needed  # observations, each of which has several problems if they form groups
     return replace(
         pair,

@@ -245,6 +245,14 @@ def test_problems_that_either_result_groups_are_one_observation() -> None:
     assert (paired(b, a, 1).groups, paired(b, a, 1).direction) == (20, "worse")
 
 
+def test_the_problems_needed_are_for_the_shown_difference_if_groups_differ_in_size() -> None:
+    groups = [f"g{number // 4}" for number in range(32)] + [f"single {number}" for number in range(8)]
+    pair = paired(with_fields(solving("a", range(32)), group=groups), solving("b", range(32, 40)), 1)
+    needed = power([4 / 2.5] * 8 + [-1 / 2.5] * 8, 0.05, is_detected=True).problems_needed  # a mean of 0.6
+    assert needed is not None
+    assert (pair.difference, pair.problems_needed) == (pytest.approx(0.6), math.ceil(needed * 2.5))
+
+
 # The gate
 
 
