@@ -242,10 +242,9 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
 
 def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if strict and confined sandboxes are mixed. docs/reference/sandbox.md lists their differences."""
-    tiers = {result.path: tier for result in results if isinstance(tier := _setting(result, _TIER), str)}
+    tiers = {r.path: tier for r in results if (tier := r.setting(*_TIER)) in (Tier.STRICT, Tier.CONFINED)}
     tiers |= {result.path: "strict and confined" for result in results if result.setting("sandbox", "also")}
-    if len(set(tiers.values()) - {Tier.UNSAFE}) > 1:
-        yield _values_by_file("sandbox", tiers)
+    yield from _if_different("sandbox", tiers)
 
 
 def _energy_note(results: Sequence[Result]) -> Iterator[str]:
