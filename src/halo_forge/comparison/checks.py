@@ -304,7 +304,10 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
         if not isinstance(value, dict) or step not in value:
             return _omitted_setting(result, path)
         value = value[step]
-    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a callable model sets its own limit
+    if value is None and path == _MAX_TOKENS:  # a callable model sets its own limit
+        return _UNKNOWN
+    left_out = result.setting("sampling", "left_to_server")  # stored as null, which would read as "off"
+    return "the model's own" if isinstance(left_out, list | tuple) and path[-1] in left_out else value
 
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:

@@ -69,6 +69,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
         ),
         ({}, sampling(seed=1), []),
         ({}, sampling(top_k=40), ["top k: not set in a.json, 40 in b.json"]),
+        ({}, sampling(top_k=None, left_to_server=["top_k"]), ["top k: not set in a.json, the model's own in b.json"]),
         ({}, sampling(from_model=["top_k"]), []),
         (sampling(from_model=["top_p"]), sampling(from_model=["top_k"]), []),
         ({}, {"tries": 2}, ["tries: 1 in a.json, 2 in b.json"]),
