@@ -50,7 +50,7 @@ def build_comparison(
     """
     ids = common_problems(results)
     tries = min(result.max_tries for result in results)
-    rows = tuple(_row(result, ids, ks, metrics, _caveats(result, results)) for result in results)
+    rows = tuple(_row(result, ids, ks, metrics, other_revision(result, results)) for result in results)
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
     categories = _categories(results, ids, ks[0])
@@ -125,8 +125,9 @@ def paired(a: Result, b: Result, k: int) -> Pair:
 
 
 def _row(
-    result: Result, ids: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], caveats: tuple[Caveat, ...]
+    result: Result, ids: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], revision: Caveat | None
 ) -> Row:
+    caveats = caveats_of(result) if revision is None else (revision, *caveats_of(result))
     if result.problems is None:  # the file has only totals
         unknown = Estimate(None, None, None, result.total or 0, 0)
         return Row(
@@ -141,26 +142,20 @@ def _row(
             compile_rate=result.rates["compile_rate"],
             caveats=caveats,
         )
-    problems = _problems(result, ids)
     counts, observed = sample_counts(result, ids), _observed_counts(result, ids)
     groups = result.groups_of(ids)
     return Row(
         result=result,
-        total=len(problems),
+        total=len(ids),
         solved=sum(passed > 0 for _, passed in observed),
         samples=sum(judged for judged, _ in observed),
-        pass_rate=_pass_rate(result) if len(problems) == result.total else Estimate(None, None, None, len(problems), 0),
+        pass_rate=_pass_rate(result) if len(ids) == result.total else Estimate(None, None, None, len(ids), 0),
         pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
         rerun_se={k: rerun_standard_error(observed, k) for k in ks},
         metrics={metric.name: metric.mean(counts, groups) for metric in metrics},
-        compile_rate=_compile_rate(result, problems, groups),
+        compile_rate=_compile_rate(result, _problems(result, ids), groups),
         caveats=caveats,
     )
-
-
-def _caveats(result: Result, compared: Sequence[Result]) -> tuple[Caveat, ...]:
-    revision = other_revision(result, compared)
-    return caveats_of(result) if revision is None else (revision, *caveats_of(result))
 
 
 def _without_intervals(row: Row) -> Row:
