@@ -236,9 +236,9 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
-    """`sample_counts` as they were judged: without the estimated passes of tries that have no verdict, nor scaled up."""
+    """`sample_counts` as judged: not scaled up, and without the estimated passes of tries that have no verdict."""
     tries = result.max_tries if isinstance(result, AfterTries) else 1
-    return [(problem.n, problem.passed_within(tries)) for problem in _problems(first_try(result), ids)]
+    return [(count.n, min(count.n, count.passed_within(tries))) for count in _problems(first_try(result), ids)]
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
