@@ -11,13 +11,14 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
+from statistics import fmean
 from typing import TypeVar
 
 from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import difference, group_means, holm, score_gaps, widen_interval
+from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
@@ -49,7 +50,7 @@ def build_comparison(
     """
     ids = common_problems(results)
     tries = min(result.max_tries for result in results)
-    rows = tuple(_row(result, ids, ks, metrics, _caveats(result, results)) for result in results)
+    rows = tuple(_row(result, ids, ks, metrics, other_revision(result, results)) for result in results)
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
     categories = _categories(results, ids, ks[0])
@@ -83,8 +84,8 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
             candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
             continue
         a, b = results[pair.a], results[pair.b]
-        gaps = _observations(a, b, ids, comparison.k)
-        samples = min(n for n, _ in sample_counts(a, ids) + sample_counts(b, ids))
+        gaps = list(map(fmean, _grouped_gaps(a, b, ids, comparison.k)))
+        samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
         candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
@@ -124,8 +125,9 @@ def paired(a: Result, b: Result, k: int) -> Pair:
 
 
 def _row(
-    result: Result, ids: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], caveats: tuple[Caveat, ...]
+    result: Result, ids: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], revision: Caveat | None
 ) -> Row:
+    caveats = caveats_of(result) if revision is None else (revision, *caveats_of(result))
     if result.problems is None:  # the file has only totals
         unknown = Estimate(None, None, None, result.total or 0, 0)
         return Row(
@@ -140,26 +142,20 @@ def _row(
             compile_rate=result.rates["compile_rate"],
             caveats=caveats,
         )
-    problems = _problems(result, ids)
     counts, observed = sample_counts(result, ids), _observed_counts(result, ids)
     groups = result.groups_of(ids)
     return Row(
         result=result,
-        total=len(problems),
+        total=len(ids),
         solved=sum(passed > 0 for _, passed in observed),
         samples=sum(judged for judged, _ in observed),
-        pass_rate=_pass_rate(result) if len(problems) == result.total else Estimate(None, None, None, len(problems), 0),
+        pass_rate=_pass_rate(result) if len(ids) == result.total else Estimate(None, None, None, len(ids), 0),
         pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
-        rerun_se={k: rerun_standard_error(counts, k) for k in ks},
+        rerun_se={k: rerun_standard_error(observed, k) for k in ks},
         metrics={metric.name: metric.mean(counts, groups) for metric in metrics},
-        compile_rate=_compile_rate(result, problems, groups),
+        compile_rate=_compile_rate(result, _problems(result, ids), groups),
         caveats=caveats,
     )
-
-
-def _caveats(result: Result, compared: Sequence[Result]) -> tuple[Caveat, ...]:
-    revision = other_revision(result, compared)
-    return caveats_of(result) if revision is None else (revision, *caveats_of(result))
 
 
 def _without_intervals(row: Row) -> Row:
@@ -224,8 +220,8 @@ def _tested_pairs(results: Sequence[Result], baseline: str, ids: Sequence[str], 
     corrected = holm(list(p_values.values()))
     not_significant = sum(p_holm > ALPHA for p_holm in corrected)
     for index, p_holm in zip(p_values, corrected, strict=True):
-        a, b = matchups[index]
-        pairs[index] = _with_significance(pairs[index], _observations(a, b, ids, k), p_holm, not_significant)
+        grouped_gaps = _grouped_gaps(*matchups[index], ids, k)
+        pairs[index] = _with_significance(pairs[index], grouped_gaps, p_holm, not_significant)
     return tuple(pairs)
 
 
@@ -240,9 +236,9 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
-    """`sample_counts` without the estimated passes of tries that have no verdict, because those solve nothing."""
+    """`sample_counts` as judged: not scaled up, and without the estimated passes of tries that have no verdict."""
     tries = result.max_tries if isinstance(result, AfterTries) else 1
-    return [(problem.n, problem.passed_within(tries)) for problem in _problems(first_try(result), ids)]
+    return [(count.n, min(count.n, count.passed_within(tries))) for count in _problems(first_try(result), ids)]
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
@@ -251,12 +247,12 @@ def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
     return [("problem", name) if group is None else (group,) for name, group in zip(ids, group_names, strict=True)]
 
 
-def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
+def _grouped_gaps(a: Result, b: Result, ids: Sequence[str], k: int) -> list[list[float]]:
     gaps = score_gaps(sample_counts(a, ids), sample_counts(b, ids), k)
-    return group_means(gaps, _groups(a, b, ids))
+    return by_group(gaps, _groups(a, b, ids))
 
 
-def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_significant: int) -> Pair:
+def _with_significance(pair: Pair, grouped_gaps: Sequence[list[float]], p_holm: float, not_significant: int) -> Pair:
     """A copy of `pair` with its verdict, and with an interval and a detectable gap that agree with that verdict.
 
     Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%.
@@ -265,6 +261,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     this number, so all of these pairs count as tested at that level.
     """
     low, high = pair.low, pair.high
+    gaps = list(map(fmean, grouped_gaps))
     alpha = pair.look_alpha or ALPHA
     too_few_differ = 0 < differing(gaps) < fewest_differing(ALPHA)  # then the t interval is too narrow
     excludes_0 = low is not None and high is not None and (low > 0 or high < 0)
@@ -272,7 +269,10 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     holm_alpha = alpha if p_holm <= ALPHA else alpha / not_significant
     if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
         low, high = widen_interval(low, high, gaps, holm_alpha if excludes_0 else alpha)
-    detectable = power(gaps, holm_alpha, is_detected=distinguishable)
+    # The test adds up each group's gaps, so a large group weighs more. These values have the difference as their mean.
+    group_size = fmean(map(len, grouped_gaps))
+    weighted_gaps = [math.fsum(group) / group_size for group in grouped_gaps]
+    detectable = power(weighted_gaps, holm_alpha, is_detected=distinguishable)
     needed = detectable.problems_needed  # observations, each of which has several problems if they form groups
     return replace(
         pair,
@@ -298,11 +298,11 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
     alpha_share = _interim_alpha_share(a, b)
     groups = _groups(a, b, ids)
     test = difference(counts_a, counts_b, k, ALPHA * alpha_share, groups)
-    rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
-    observed = zip(ids, _observed_counts(a, ids), _observed_counts(b, ids), strict=True)
+    observed_a, observed_b = _observed_counts(a, ids), _observed_counts(b, ids)
+    rerun_a, rerun_b = rerun_standard_error(observed_a, k), rerun_standard_error(observed_b, k)
     changes = [
         Change(name, a_passed, a_samples, b_passed, b_samples)
-        for name, (a_samples, a_passed), (b_samples, b_passed) in observed
+        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(ids, observed_a, observed_b, strict=True)
     ]
     changes.sort(key=lambda change: -abs(change.a_passed / change.a_samples - change.b_passed / change.b_samples))
     # These have the sign of a's pass rate minus b's, without rounding errors.

@@ -1,8 +1,7 @@
 """Checks whether results may be compared: reasons against it, and notes for the reader if they may.
 
-Settings that affect verdicts, or how much a model could write, have to be the same. Settings that belong to the model
-(temperature, prompt) may differ, which is noted. Settings that a file does not state cannot be checked, which is noted
-too.
+Settings that affect verdicts, and ``--max-tokens``, have to be the same. Settings that belong to the model, such as
+temperature and prompt, may differ. A note reports such differences, and the settings that only some files state.
 """
 
 from __future__ import annotations
@@ -12,12 +11,12 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
-from halo_forge.errors import quote_path
+from halo_forge.errors import pluralise, quote_path
 from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
-from halo_forge.results.tries import AfterTries
+from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, DEFAULTS
 
@@ -35,8 +34,8 @@ _MUST_MATCH: dict[tuple[str, ...], str] = {
 }
 _ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
 _LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
-# Never reported as "not set": these ``sampling`` keys have their own check, or only say where other values came from.
-_NEVER_IMPLIED = ("max_tokens", "stop_after_code", "from_model", "left_to_server")
+# These ``sampling`` keys have their own check, are expected to differ, or only say where other values came from.
+_NOT_NOTED = ("prompt_revision", "stop_after_code", "seed", "from_model", "left_to_server")
 _MAX_LISTED_NAMES = 3
 _MAX_VALUE_CHARS = 60
 _UNKNOWN = object()
@@ -80,7 +79,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_differing_settings(results, _may_differ(results)),
         *_sandbox_note(results),
         *_energy_note(results),
-        *(f"{result.path}: its tokens and its cost are estimates" for result in results if result.tokens.estimated),
+        *(f"{r.path}: its tokens and its cost are estimates" for r in results if first_try(r).tokens.estimated),
     ]
 
 
@@ -128,7 +127,10 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(common) < len(all_ids):
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
-        hint = f", where {unjudged} samples are missing or not judged; run its command again" if unjudged else ""
+        hint = ""
+        if unjudged and lacking.setting("problems", "count") != lacking.total:  # otherwise its set is smaller
+            subject = pluralise(unjudged, "sample is", "samples are")
+            hint = f", where {subject} missing or not judged; run its command again"
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
             f"in {lacking.path}{hint})"
@@ -148,8 +150,9 @@ def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, 
         distinct = {_comparison_key(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
         if len(distinct) < 2 or (keys == ("verifier",) and _same_judge(results)):
             continue
-        if keys == _PROMPTS and len({_comparison_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
-            continue  # the note on the programs says more
+        programs = {_comparison_key(result.setting(*_AGENT, "program")) for result in results if result.path in values}
+        if keys == _PROMPTS and len(programs) >= len(distinct):
+            continue  # the prompts differ only between programs, and the note on those says more
         readable = {file: None if keys == _PROMPTS else _without_hash(value) for file, value in values.items()}
         if len(set(map(_comparison_key, readable.values()))) > 1:
             yield _values_by_file(label, readable)
@@ -196,7 +199,7 @@ def _prompt_revision_warning(results: Sequence[Result]) -> Iterator[str]:
     prompted_results = [result for result in results if prompt_revision_of(result.run) is not None]
     revisions = {result.path: prompt_revision_of(result.run) for result in prompted_results}
     # Agents and protocols have prompts of their own. For them, revisions differ only in the default for thinking.
-    has_own_prompts = all(result.agent is not None or result.setting("protocol") for result in prompted_results)
+    has_own_prompts = all(result.setting(*_AGENT) or result.setting("protocol") for result in prompted_results)
     has_thinking_switch = any(result.setting("model", "thinking") is not None for result in prompted_results)
     if has_thinking_switch or not has_own_prompts:
         advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
@@ -209,7 +212,7 @@ def _prompt_style_notes(results: Sequence[Result]) -> Iterator[str]:
     yield from _if_different("prompts", styles)
     switches = {result.path: result.setting("model", "thinking") for result in results}
     thinking = {path: "on" if is_on else "off" for path, is_on in switches.items() if is_on is not None}
-    advice = "; to leave that out of the difference, give --thinking"
+    advice = "; to leave that out of the difference, give all the same --thinking"
     yield from _if_different("WARNING: measured with and without thinking", thinking, advice)
 
 
@@ -239,9 +242,9 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
 
 def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if strict and confined sandboxes are mixed. docs/reference/sandbox.md lists their differences."""
-    tiers = {result.path: tier for result in results if isinstance(tier := _setting(result, _TIER), str)}
-    if {Tier.STRICT, Tier.CONFINED} <= set(tiers.values()):
-        yield _values_by_file("sandbox", tiers)
+    tiers = {r.path: tier for r in results if (tier := r.setting(*_TIER)) in (Tier.STRICT, Tier.CONFINED)}
+    tiers |= {result.path: "strict and confined" for result in results if result.setting("sandbox", "also")}
+    yield from _if_different("sandbox", tiers)
 
 
 def _energy_note(results: Sequence[Result]) -> Iterator[str]:
@@ -290,7 +293,7 @@ def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
         for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
         for name in as_object(result.setting(*group))
-        if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in ("seed", "prompt_revision")
+        if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in _NOT_NOTED
     }
 
 
@@ -301,7 +304,10 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
         if not isinstance(value, dict) or step not in value:
             return _omitted_setting(result, path)
         value = value[step]
-    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a callable model sets its own limit
+    if value is None and path == _MAX_TOKENS:  # a callable model sets its own limit
+        return _UNKNOWN
+    left_out = result.setting("sampling", "left_to_server")  # stored as null, which would read as "off"
+    return "the model's own" if isinstance(left_out, list | tuple) and path[-1] in left_out else value
 
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
@@ -311,7 +317,7 @@ def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
     match path:
         case (name,) if name in DEFAULTS and name not in ALWAYS_RECORDED:
             return DEFAULTS[name]
-        case ("sampling", name) if "sampling" in result.run and name not in _NEVER_IMPLIED:
+        case ("sampling", name) if "sampling" in result.run and path != _MAX_TOKENS:
             return "not set"
         case ("sampling", "agent", "program") if result.setting(*_AGENT):
             return "halo-forge's own"
@@ -349,6 +355,6 @@ def _list_names(names: Sequence[str]) -> str:
 
 def _show(*values: Any) -> list[str]:
     """The values as short texts, in which a reader can see how they differ."""
-    is_plain = all(value.isprintable() and value == value.strip() for value in values if isinstance(value, str))
+    is_plain = all(text and text.isprintable() and text == text.strip() for text in values if isinstance(text, str))
     texts = [value if is_plain and isinstance(value, str) else json.dumps(value).removesuffix(".0") for value in values]
     return [excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts]

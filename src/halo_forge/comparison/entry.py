@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import product
 
 from halo_forge._util.files import stem
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
-from halo_forge.comparison.checks import obstacles, remarks, token_limits
+from halo_forge.comparison.checks import common_problems, obstacles, remarks, token_limits
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.gathering import gather
 from halo_forge.comparison.grid import Cells, as_grid
@@ -73,7 +74,7 @@ def tabulate(
     if (cells := as_grid(results)) is None:
         return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if baseline is not None:
-        baseline = _find_model(_as_text(baseline, results), cells)
+        baseline = _find_model(baseline, cells)
     return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
@@ -191,17 +192,17 @@ def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
 
 
 def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
-    """Raise an error unless every problem has enough samples for the first k, which the significance test uses."""
+    """Raise an error unless the compared problems have enough samples for the first k, which the test uses."""
     if not ks or min(ks) < 1:
         raise UserError("--k needs at least one number, and k starts at 1")
     k = ks[0]
-    for result in results:
-        for name, problem in (result.problems or {}).items():
-            if problem.n < k:
-                raise ResultFileError(
-                    f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
-                    f"{problem.n}; put another k first in --k, or run it with more --samples"
-                )
+    for result, name in product(results, common_problems(results)):
+        if result.problems and result.unfinished is None and (samples := result.problems[name].n) < k:
+            advice = "run it with more --samples" if "sampling" in result.run else "judge a file with more samples"
+            raise ResultFileError(
+                f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
+                f"{samples}; put another k first in --k, or {advice}"
+            )
 
 
 def _as_text(baseline: ResultSource, results: Sequence[Result]) -> str:
@@ -219,19 +220,23 @@ def _as_text(baseline: ResultSource, results: Sequence[Result]) -> str:
     raise UserError("the baseline is not one of the results to compare")
 
 
-def _find_model(baseline: str, cells: Cells) -> str:
-    """The model that `baseline` names, or one of whose results it names; else `baseline` itself."""
+def _find_model(baseline: ResultSource, cells: Cells) -> str:
+    """The model that `baseline` names, or else one of whose results it names; else `baseline` as a text."""
+    if any(baseline == model for model, _ in cells):
+        return str(baseline)
+    text = _as_text(baseline, list(cells.values()))
     for (model, _), result in cells.items():
-        if baseline in (model, result.name) or os.path.realpath(baseline) == os.path.realpath(result.path):
+        if text == result.name or os.path.realpath(text) == os.path.realpath(result.path):
             return model
-    return baseline
+    return text
 
 
 def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
     """The name of the one result that `baseline` refers to: by its path, its name in the table, or its file name."""
     names = [result.name for result in results]
     paths, stems = [os.path.realpath(result.path) for result in results], [stem(result.path) for result in results]
-    file_name = None if os.path.dirname(baseline) else stem(baseline)  # old/x.json does not stand for new/x.json
+    is_path = os.path.dirname(baseline) or os.path.isfile(baseline)  # old/x.json and ./x.json are not new/x.json
+    file_name = None if is_path else stem(baseline)
     for key, candidates in ((os.path.realpath(baseline), paths), (baseline, names), (file_name, stems)):
         if key is not None and candidates.count(key) == 1:
             return names[candidates.index(key)]

@@ -245,6 +245,14 @@ def test_problems_that_either_result_groups_are_one_observation() -> None:
     assert (paired(b, a, 1).groups, paired(b, a, 1).direction) == (20, "worse")
 
 
+def test_the_problems_needed_are_for_the_shown_difference_if_groups_differ_in_size() -> None:
+    groups = [f"g{number // 4}" for number in range(32)] + [f"single {number}" for number in range(8)]
+    pair = paired(with_fields(solving("a", range(32)), group=groups), solving("b", range(32, 40)), 1)
+    needed = power([4 / 2.5] * 8 + [-1 / 2.5] * 8, 0.05, is_detected=True).problems_needed  # a mean of 0.6
+    assert needed is not None
+    assert (pair.difference, pair.problems_needed) == (pytest.approx(0.6), math.ceil(needed * 2.5))
+
+
 # The gate
 
 
@@ -281,6 +289,14 @@ def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() ->
     needed = margin.samples_to_settle([0.5, -0.5, 0, 0] * 25, 2, rerun_se, rule.is_settled, 0.025)
     assert needed is not None
     assert (candidate.samples_needed, candidate.samples_may_decide) == (needed, True)
+
+
+def test_a_try_without_a_verdict_does_not_shrink_the_error_of_a_rerun() -> None:
+    second_tries = [{2: {"n": 2, "c": 1}}] * 2  # three samples of each problem need that try
+    results = [with_fields(result(name, [(4, 1)] * 2, RUN | {"tries": 2}), tries=second_tries) for name in "ab"]
+    comparison = side_by_side(results, tries=2)
+    assert comparison.rows[0].rerun_se[1] == pytest.approx(math.sqrt(2 / 12) / 2)  # 2 of 4 have a variance of 1/12
+    assert comparison.pairs[0].rerun_se == pytest.approx(math.sqrt(4 / 12) / 2)
 
 
 def test_a_try_without_a_verdict_solves_no_problem() -> None:

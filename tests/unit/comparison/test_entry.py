@@ -108,6 +108,8 @@ def test_the_baseline_is_found_by_path_name_file_name_or_object() -> None:
 
 def test_the_baseline_of_a_table_is_a_model_or_one_of_its_results() -> None:
     assert [board_of(GRID, baseline=baseline).baseline for baseline in ("b", "./b-y.json", GRID[4])] == ["b"] * 3
+    named_like_b = changed(GRID[0], path="b.json")
+    assert [board_of([named_like_b, *GRID[1:]], baseline=one).baseline for one in ("b", named_like_b)] == ["b", "a"]
     board = board_of(GRID, baseline="c")
     assert [comparison.baseline for comparison in board.benchmarks.values()] == ["c", "a"]  # c has no result on y
     assert refusal(compare, GRID, baseline="z") == "--baseline z: not one of these results; there are a, b, c"
@@ -171,6 +173,18 @@ def test_a_refusal_lists_six_reasons_and_force_keeps_all(limits: int, end: str) 
     assert compare([a, b], force=True).forced == tuple(reasons)
 
 
+def test_k_needs_enough_samples_only_of_the_problems_that_are_tested() -> None:
+    a = result("a", COUNTS)
+    assert side_by_side([a, result("b", [*COUNTS, (1, 1)])], ks=(2,), force=True).pairs[0].problems == 2
+    running = changed(result("b", [(2, 1), (1, 1)]), unfinished={"state": "running"})
+    assert [row.pass_at_k[2].value for row in side_by_side([a, running], ks=(2,)).rows] == [1, None]
+
+
+def test_more_samples_are_advised_with_an_option_only_if_the_command_has_it() -> None:
+    assert refusal(side_by_side, [result("a", COUNTS)], ks=(3,)).endswith("or run it with more --samples")
+    assert refusal(side_by_side, [result("a", COUNTS, {})], ks=(3,)).endswith("or judge a file with more samples")
+
+
 def test_a_table_needs_a_result_and_its_gate_a_second_model() -> None:
     assert refusal(leaderboard, {}) == refusal(side_by_side, [])
     message = refusal(leaderboard, {("a", "x"): GRID[0]}, rule=Rule.of("better", None))
@@ -216,6 +230,8 @@ def test_a_baseline_in_another_folder_does_not_stand_for_its_namesake() -> None:
     *named, other = write("new/tuned", "new/base", "old/base")
     assert compare(named, baseline="base.json").baseline == "base"
     assert refusal(compare, named, baseline=other).startswith("--baseline old/base.json: not one of these results")
+    write("base")
+    assert refusal(compare, named, baseline="base.json").startswith("--baseline base.json: not one of these results")
 
 
 def test_the_folder_of_a_decision_keeps_its_baseline_even_if_that_is_the_later_stage() -> None:

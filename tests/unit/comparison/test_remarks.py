@@ -38,7 +38,7 @@ REVISIONS = (
 )
 THINKING = (
     "WARNING: measured with and without thinking: on in a.json, off in b.json; to leave that out of the difference, "
-    "give --thinking"
+    "give all the same --thinking"
 )
 PROTOCOLS = (
     "WARNING: measured with different protocols (prompt, program, limits): halo-forge's own in a.json, x in b.json"
@@ -60,6 +60,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
         ),
         (model(prompt_style="chat"), model(prompt_style="raw"), ["prompts: chat in a.json, raw in b.json"]),
         (model(prompt_style="chat"), {}, []),
+        (sampling(prompt_revision=2, agent={"max_steps": 5}), sampling(prompt_revision=3, agent={"max_steps": 5}), []),
         (model(thinking=True), model(thinking=False), [THINKING]),
         (
             sampling(stop_after_code=True),
@@ -68,7 +69,9 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
         ),
         ({}, sampling(seed=1), []),
         ({}, sampling(top_k=40), ["top k: not set in a.json, 40 in b.json"]),
+        ({}, sampling(top_k=None, left_to_server=["top_k"]), ["top k: not set in a.json, the model's own in b.json"]),
         ({}, sampling(from_model=["top_k"]), []),
+        (sampling(from_model=["top_p"]), sampling(from_model=["top_k"]), []),
         ({}, {"tries": 2}, ["tries: 1 in a.json, 2 in b.json"]),
         ({"tries": 3}, {"tries": 2}, ["tries: 3 in a.json, 2 in b.json", FIRST_TRY]),
         (
@@ -77,6 +80,11 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             ["WARNING: the later tries had different feedback: full in a.json, errors in b.json", FIRST_TRY],
         ),
         ({}, {"sandbox": {"tier": "confined"}}, ["sandbox: strict in a.json, confined in b.json"]),
+        (
+            {},
+            {"sandbox": {"tier": "strict", "also": ["confined"]}},
+            ["sandbox: strict in a.json, strict and confined in b.json"],
+        ),
         (agent(max_steps=5), agent(max_steps=9), ["the agent's max steps: 5 in a.json, 9 in b.json"]),
         (agent(prompts="1f"), agent(prompts="2e"), ["the agent's prompts: not the same in a.json and b.json"]),
         (
@@ -108,6 +116,13 @@ def test_agents_estimates_and_unfinished_runs_get_a_note(fields: dict[str, Any],
     assert remarks([measured("a"), measured("b", **fields)]) == [note]
 
 
+@pytest.mark.parametrize("third", [{}, agent(prompts="3d", program="y")])
+def test_a_third_result_does_not_hide_that_one_program_had_different_prompts(third: Any) -> None:
+    runs = {"a": agent(prompts="1f", program="x"), "b": agent(prompts="2e", program="x"), "c": third}
+    notes = remarks([measured(name, run) for name, run in runs.items()])
+    assert any(note.startswith("the agent's prompts: not the same in a.json") for note in notes)
+
+
 def test_a_single_result_gets_no_note_on_its_tries_or_its_progress() -> None:
     assert remarks([measured("a", {"tries": 2}, unfinished={"state": "running"})]) == []
 
@@ -122,6 +137,11 @@ def test_rates_after_tries_need_the_same_feedback() -> None:
     results = [measured(name, {"tries": 2, "feedback": kind}) for name, kind in (("a", "full"), ("b", "errors"))]
     after = [AfterTries.of(first, 2) for first in results]
     assert (obstacles(after), remarks(after)) == (["feedback: full in a.json, errors in b.json"], [])
+
+
+def test_estimated_tokens_are_still_estimates_after_several_tries() -> None:
+    after = AfterTries.of(measured("a", {"tries": 2}, tokens={"estimated": 1}), 2)
+    assert remarks([after]) == ["a.json: its tokens and its cost are estimates"]
 
 
 def test_token_limits_are_an_obstacle_or_only_a_note() -> None:
@@ -155,6 +175,7 @@ def test_the_order_of_the_keys_in_a_setting_does_not_matter() -> None:
         (["x" * 99 + "tabs", "x" * 99 + "spaces", "y"], [f"…{'x' * 30}tabs", f"…{'x' * 30}spaces", "y"]),
         (["x" * 99, "x" * 99 + "\n"], [f'…{"x" * 30}"', f'…{"x" * 30}\\n"']),
         (["x", "x "], ['"x"', '"x "']),
+        ([None, ""], ["null", '""']),
         ([1.0, 1.0000001], ["1", "1.0000001"]),
     ],
 )
