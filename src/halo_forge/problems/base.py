@@ -40,7 +40,7 @@ class ProblemSet:
     Attributes:
         name: short and valid in file names: ``demo``, ``humaneval``, or the stem of the path.
         source: the origin: a package and its version, or the path as the user typed it.
-        problems: at least one, with unique ids.
+        problems: at least one (but see `fitting`), with unique ids.
         notes: one-line remarks for the user, such as which keys of the file were ignored.
         left_out: ids that were read and not chosen, so that samples of them are not reported as unknown.
         limits: the default limits of a program, used where neither the user nor the problem sets one.

@@ -212,7 +212,8 @@ class FromModel:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
         if not self._is_open:
             return judging
-        fitting = fitting_problems(judging.problems, self._engine, self._listener, None if dry_run else self._cancel)
+        chosen = replace(self._chosen, problems=judging.problems)
+        fitting = fitting_problems(chosen, self._engine, self._listener, None if dry_run else self._cancel)
         if fitting is judging.problems:
             return judging
         self._set_problems(replace(self._chosen, problems=fitting))

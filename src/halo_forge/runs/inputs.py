@@ -87,13 +87,14 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
 
 
 def fitting_problems(
-    problems: ProblemSet, model: Engine | Sampler, listener: Listener, cancel: threading.Event | None
+    chosen: ChosenProblems, model: Engine | Sampler, listener: Listener, cancel: threading.Event | None
 ) -> ProblemSet:
     """Leave out the long-context problems (those with `Problem.prompt_tokens`) that do not fit the model's context.
 
-    Returns `problems` itself if all fit, or if the context is unknown. Raises `UserError` if none fits.
+    Raises `UserError` if none of the whole selection fits. A shard may be left empty, because merge needs its result.
     Pass ``cancel=None`` in a dry run: no warm-up request is then sent to the model.
     """
+    problems = chosen.problems
     lengths = [problem.prompt_tokens for problem in problems.problems if problem.prompt_tokens is not None]
     if not lengths:
         return problems
@@ -102,13 +103,12 @@ def fitting_problems(
     context = capabilities(model).context
     if context is None or max(lengths) + _MIN_ANSWER_TOKENS <= context:
         return problems
-    fitting = problems.fitting(context - _MIN_ANSWER_TOKENS)
-    if not fitting.problems:
+    if not chosen.selection.fitting(context - _MIN_ANSWER_TOKENS).problems:
         raise UserError(f"no problem of {problems.name} fits the context of {context:,} tokens; give a longer context")
     too_long = [length for length in lengths if length + _MIN_ANSWER_TOKENS > context]
     left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
     listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
-    return fitting
+    return problems.fitting(context - _MIN_ANSWER_TOKENS)
 
 
 def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | None:

@@ -146,6 +146,19 @@ def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: py
     assert [caveat.what for caveat in result.caveats if caveat.kind == unused.kind] == [unused.what]
 
 
+def test_a_shard_in_which_no_problem_fits_the_context_is_merged(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = FakeEngine(capabilities=Capabilities(context=1000)).install(monkeypatch)
+    change_problems(monkeypatch, a={"prompt_tokens": 5000}, b={"prompt_tokens": 500})
+    assert plan(shard="1/2").runs[0].samples == 0
+    assert [passes(part) for part in run_shards()] == [{}, {"b": (2, 0)}]
+    result = merged()
+    assert (passes(result), result.unscored, result.missing) == ({"b": (2, 0)}, 0, 0)
+    assert result.run["problems"] == run()[0].run["problems"]
+
+    engine.capabilities = Capabilities(context=100)
+    assert refusal(run_shards).startswith("no problem of p fits the context of 100 tokens")
+
+
 def test_the_merged_result_has_no_times_if_one_shard_has_none() -> None:
     run(shard="1/2", output=PARTS[0], samples=3)
     assert [part.timing.generation_time is None for part in run_shards()] == [True, False]
