@@ -69,6 +69,11 @@ def test_the_run_goes_on(old: CommandLine, commit: str, file: str) -> None:
     assert AGAIN not in go_on(old, commit, file).err
 
 
+def test_a_dry_run_counts_the_texts_of_renamed_problems_and_none_of_their_verdicts(old: CommandLine) -> None:
+    (planned,) = json.loads(go_on(old, SECOND, "named.jsonl", "--dry-run", "--json").out)["runs"]
+    assert (planned["generated"], planned["judged"], planned["completion_tokens"]) == (3, 0, 3 * 512)
+
+
 @pytest.mark.parametrize("commit", [THIRD, FOURTH, FIFTH])
 def test_a_run_that_read_its_problems_rightly_keeps_its_verdicts(old: CommandLine, commit: str) -> None:
     answer = go_on(old, commit, "stdin.jsonl")

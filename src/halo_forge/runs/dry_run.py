@@ -53,9 +53,10 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     context = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
     with context as judging:
         check_outputs(spec, source.output, chosen)
-        source.resumption({**source.settings(), **judging.identity()}, judging.problems).check()
+        resumption = source.resumption({**source.settings(), **judging.identity()}, judging.problems)
+        resumption.check()
         problems = [problem for problem in judging.problems.problems if problem.id in answered]
-        run = source.plan(sum(problem.fault is None for problem in problems))
+        run = source.plan(sum(problem.fault is None for problem in problems), starts_over=resumption.starts_over)
         return _add_judging_set_up(run, problems, spec, judging)
 
 

@@ -107,10 +107,10 @@ class FromFile:
         change = f"samples_file: sample {index} of '{problem_id}' has changed"
         return Resumption.of(self.output, identity, self._spec, problems, (change,))
 
-    def plan(self, problems: int) -> RunPlan:
+    def plan(self, problems: int, *, starts_over: bool) -> RunPlan:
         """The plan for judging the samples. `problems` is the number of answered problems that can be judged."""
         with store_errors(self.output):
-            judged = 0 if self._spec.fresh else self.scope.count(peek(self._files).judged)
+            judged = 0 if starts_over else self.scope.count(peek(self._files).judged)
         return RunPlan(
             title=f"{self._name} on {self._problems.name}",
             output=str(self.output),

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, UserError
@@ -54,7 +55,7 @@ from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.dependencies import mark_unjudgeable
-from halo_forge.runs.earlier_versions import with_earlier_model_hash
+from halo_forge.runs.earlier_versions import earlier_problems, with_earlier_model_hash
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
@@ -83,7 +84,7 @@ from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
+from halo_forge.types import Caveat, JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
@@ -299,19 +300,7 @@ class FromModel:
 
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
-        if store is not None:
-            stored = StoredProgress(store.judged_keys, store.waiting_keys)
-        elif self._spec.fresh:
-            stored = StoredProgress()
-        else:
-            files = RunFiles.of(self.output)
-            with store_errors(self.output):
-                stored = peek(files)
-                for key in self._keys_to_regenerate(files):
-                    stored.judged.discard(key)
-                    stored.waiting.discard(key)
-            if self._spec.rejudge:
-                stored = StoredProgress(waiting=SampleKeys(stored.judged | stored.waiting))
+        stored = self._kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
         if self._is_open:
             engine = engine_plan(self._engine)
         else:
@@ -327,12 +316,25 @@ class FromModel:
             return None
         return plan_episodes(self._spec, agent, capabilities(self._engine).lanes if self._is_open else None, remaining)
 
-    def _keys_to_regenerate(self, files: RunFiles) -> Iterator[SampleKey]:
-        """The stored samples that resuming will regenerate: refused ones, and episodes at a raised step limit."""
-        if self._spec.retry_refused:
-            yield from (stored.sample.key for stored in stored_samples(files, is_refused))
-        if step_limit.raises_limit(read_identity(files), self._spec):
-            yield from (stored.sample.key for stored in stored_samples(files, step_limit.ended_at_limit))
+    def _kept_work(self, problems: ProblemSet) -> StoredProgress:
+        """The stored samples that resuming will keep, and which of them will keep their verdicts."""
+        if self._spec.fresh:
+            return StoredProgress()
+        files = RunFiles.of(self.output)
+        with store_errors(self.output):
+            kept, settings = peek(files), read_identity(files)
+            earlier = earlier_problems(files, settings, problems, self._spec)
+            refused = stored_samples(files, is_refused) if self._spec.retry_refused else ()
+            raises_limit = step_limit.raises_limit(settings, self._spec)
+            continued = stored_samples(files, step_limit.ended_at_limit) if raises_limit else ()
+            for regenerated in chain(refused, continued):
+                kept.judged.discard(regenerated.sample.key)
+                kept.waiting.discard(regenerated.sample.key)
+
+        if earlier is not None and earlier.are_corrected:
+            keys = ((earlier.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
+            return StoredProgress(waiting=SampleKeys(keys))
+        return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if self._spec.rejudge else kept
 
     @property
     def _name(self) -> str:
