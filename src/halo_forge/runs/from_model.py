@@ -263,7 +263,7 @@ class FromModel:
     def _keep_stored_engine(self) -> None:
         """Switch to the fallback engine if the stored run used it, for example because the first did not start."""
         fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
-        if fallback_request is None or fallback_request.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
+        if fallback_request is None or fallback_request.source.engine in GGUF_ENGINES:
             return
         stored = started_run(RunFiles.of(self.output))
         if identity.as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
@@ -372,7 +372,7 @@ class FromModel:
         answer_tokens = longest_answer(problems, self._sampling)
         # The prompt of a later try also contains all earlier answers and their feedback.
         prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer_tokens + feedback.MAX_BYTES)
-        self._request = EngineRequest(
+        request = EngineRequest(
             source,
             self._sampling,
             prompt_bytes,
@@ -382,19 +382,19 @@ class FromModel:
             spec.chosen_sampling(),
             dry_run,
         )
-        engine = open_engine(self._request)
+        engine = open_engine(request)
+        has_fallen_back = engine.info.engine == source.otherwise
+        self._request = (fallback(request) or request) if has_fallen_back else request
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
         if is_fill_in_the_middle and not isinstance(engine, Sampler):
             engine = self._with_fim_template(engine, self._request)
         self._learned = learned_by(source)
         if (path := users_files(source)) is not None and path.is_dir():
             self._weights = resolve(path, hub.fetch)
-        info = engine.info
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
-        self._size_bytes = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
-        has_fallen_back = info.engine == source.otherwise
+        self._size_bytes = engine.info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         self._engine_reason = f"{source.engine} could not" if has_fallen_back else (source.why or "asked for")
         stands_in = source.built_in is not None and source.built_in.name != spec.model
         self._is_as_asked = not has_fallen_back and not stands_in

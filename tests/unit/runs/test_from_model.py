@@ -13,7 +13,7 @@ from halo_forge.errors import EngineUnfit, ModelError
 from halo_forge.models import fim
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings
 from halo_forge.models.prompt_style import PromptChoice
-from halo_forge.models.registry import ModelSource
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
 from halo_forge.runs import from_model, opening_notes
 from halo_forge.runs.from_model import FromModel
@@ -112,6 +112,25 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
 
     engine.load_error = EngineUnfit("no such layer")
     assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # its samples are from the first engine
+
+
+def test_an_unfit_engine_is_not_tried_again_for_the_template_of_fill_in_the_middle(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    attempts = []
+
+    def open_unfit(request: EngineRequest) -> FakeEngine:
+        attempts.append(request)
+        raise EngineUnfit("the export failed")
+
+    monkeypatch.setitem(ENGINES, "scripted", open_unfit)
+    second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
+    vars(second).update(known_tokens=lambda tokens: fim.tokens_of("qwen"))
+    source = ModelSource("fake", "scripted", why="a test", otherwise="second")
+    monkeypatch.setattr(from_model, "find_model", lambda model, engine: source)
+    write_problems("a", prompt="echo ", suffix="\n")
+    assert run(samples=1)[1].notes[0] == "engine second (2.0): scripted could not"
+    assert (len(attempts), second.settings.fim_template) == (1, "qwen")
 
 
 def test_a_run_keeps_its_revision_of_the_prompts(engine: FakeEngine) -> None:
