@@ -76,5 +76,5 @@ def placement_note(placement: Placement) -> Note:
     """A note on where a GPU model was loaded. It is a warning if only some layers were offloaded to the GPU."""
     if placement.gpu_layers == placement.layers:
         return Note(f"running on {placement}")
-    advice = "other programs may hold its memory, and a smaller model or context needs less"
+    advice = "raise gpu_layers if you set it, or else free the GPU's memory, or use a smaller model or context"
     return Note(f"WARNING: running on {placement}; what is not on the GPU is slower; {advice}", alarming=True)

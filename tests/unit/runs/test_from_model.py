@@ -84,6 +84,7 @@ def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine)
     result, events = run(samples=2)
     assert events.notes[-1] == "note: the engine's version has changed, and the result names both: 1.0, then 2.0"
     assert [alarm.partition(";")[0] for alarm in events.alarms] == ["WARNING: running on GPU, 1 of 4 layers offloaded"]
+    assert "raise gpu_layers if you set it" in events.alarms[0]
     model = result.run["model"]
     assert (model["engine_version"], model["stages"]) == ("1.0, then 2.0", ["sft"])
     assert [device["device"] for device in model["devices"]] == ["CPU", "GPU"]
