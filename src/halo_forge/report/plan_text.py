@@ -172,7 +172,7 @@ def _precision_rows(plan: DryRun) -> Iterator[_Row]:
 
 def _interval(precision: Precision) -> str:
     if precision.half_width is None:
-        return "none, with fewer than 2 problems"
+        return "none, with fewer than 2 independent problems"
     return f"at most ±{100 * precision.half_width:.1f} pts if pass@1 is 50% (95%)"
 
 

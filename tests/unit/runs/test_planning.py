@@ -19,7 +19,7 @@ from halo_forge.store.resume import StoredProgress
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Problem, SampleKeys, SamplingOverrides
 from halo_forge.types.episode import AgentFormat
-from halo_forge.types.plan import Download, EnginePlan, Precision, RunPlan, Typical
+from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan, Typical
 from support.running import (
     NO_CODE,
     change_problems,
@@ -161,6 +161,10 @@ def test_a_group_is_one_observation_and_greedy_samples_are_one_sample() -> None:
     expected = Precision("set", 12, half_width(10), smallest_difference(10, 3, 0.01))
     assert workload(*problems).precision("set", 0.01) == expected
     assert workload(*problems, temperature=0).precision("set").smallest_difference == smallest_difference(10, 1)
+
+    one_group = workload(*problems[:3])
+    shown = repr(DryRun((plan_of(one_group),), (one_group.precision("set"),)))
+    assert "none, with fewer than 2 independent problems" in shown
 
 
 @pytest.mark.usefixtures("folder")
