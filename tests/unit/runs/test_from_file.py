@@ -239,5 +239,6 @@ def test_corrected_problems_set_an_earlier_scored_run_aside_but_not_that_of_a_mo
     assert "belongs to a run with other settings" in refusal(run, samples_file="s.jsonl")
 
     store_with_misread_tests(samples_file="s.jsonl")
+    assert plan(samples_file="s.jsonl").runs[0].judged == 0
     write_lines("s.jsonl", SAMPLES[1:])
     assert plan(samples_file="s.jsonl").runs[0].samples == run(samples_file="s.jsonl")[0].samples.total == 2
