@@ -591,7 +591,7 @@ class FromModel:
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """Yield one JSON object per judged sample for ``--results-jsonl``: its problem id, text and verdict."""
         lines: dict[str, dict[int, JSONObject]] = {problem.id: {} for problem in self._chosen.problems.problems}
-        for judged in self.scope.of(store.read_judged()):  # the store has them in the order of their verdicts
+        for judged in self.judgeable.of(store.read_judged()):  # the store has them in the order of their verdicts
             sample = judged.sample
             lines[sample.problem_id][sample.index] = {sample.form.value: sample.text, **to_human_eval(judged.verdict)}
         for problem_id, by_index in lines.items():

@@ -323,6 +323,13 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
     assert run(fresh=True)[1].counts()[-1] == (2, 2, 2)
 
 
+def test_the_results_of_each_sample_lack_the_verdicts_that_no_longer_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(samples=1)
+    change_problems(monkeypatch, a={"fault": "no package"})
+    run(samples=1, results_jsonl=True)
+    assert [line["task_id"] for line in read_lines("r_results.jsonl")] == ["b"]
+
+
 @pytest.mark.parametrize(("first", "then", "kept", "default"), [(1, None, 64, 512), (None, 1, 512, 64)])
 def test_fill_in_the_middle_keeps_its_token_limit_with_other_problems(
     first: int | None, then: int | None, kept: int, default: int
