@@ -201,9 +201,8 @@ class FromModel:
         faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self.judgeable.problems}
         for problem_id, fault in faults.items():
             self._listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
-        if faults and not self._spec.fresh:
-            with store_errors(self.output):
-                stored = peek(RunFiles.of(self.output))
+        if faults:
+            stored = self._kept_work(judging.problems)
             for problem_id, _ in stored.judged | stored.waiting:
                 faults.pop(problem_id, None)
         marked = mark_unjudgeable(self._chosen.problems, faults, allow_all=True)

@@ -320,6 +320,9 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
     monkeypatch.setattr("halo_forge.tasks.registry.Tasks.set_up", lambda *_, **__: SetUp({"b": "no clone"}))
     assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
     assert run(samples=3)[1].plan.completion_tokens == 2 * 512  # it is asked again, so the plan counts it
+
+    write_lines("r.samples.jsonl", [line | {"refusal": "No."} for line in read_lines("r.samples.jsonl")])
+    assert run(retry_refused=True)[1].counts()[-1] == (2, 2, 2)  # no sample of b is kept
     assert run(fresh=True)[1].counts()[-1] == (2, 2, 2)
 
 
