@@ -1,8 +1,4 @@
-"""Supplies a run with samples that a model generates.
-
-`FromFile` has the same methods, except those for checks and plans. `execute` calls them in the order in which they are
-defined here.
-"""
+"""Supplies a run with samples that a model generates. `execute` uses `FromModel` much like `FromFile`."""
 
 from __future__ import annotations
 

@@ -92,7 +92,7 @@ def fitting_problems(
     """Leave out the long-context problems (those with `Problem.prompt_tokens`) that do not fit the model's context.
 
     Raises `UserError` if none of the whole selection fits. A shard may be left empty, because merge needs its result.
-    Pass ``cancel=None`` in a dry run: no warm-up request is then sent to the model.
+    Returns `chosen.problems` itself if all fit. Pass ``cancel=None`` in a dry run, which sends no warm-up request.
     """
     problems = chosen.problems
     lengths = [problem.prompt_tokens for problem in problems.problems if problem.prompt_tokens is not None]
