@@ -1,8 +1,4 @@
-"""Supplies a run with samples that a model generates.
-
-`FromFile` has the same methods, except those for checks and plans. `execute` calls them in the order in which they are
-defined here.
-"""
+"""Supplies a run with samples that a model generates. `execute` uses `FromModel` much like `FromFile`."""
 
 from __future__ import annotations
 
@@ -14,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, UserError
@@ -54,7 +51,7 @@ from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.dependencies import mark_unjudgeable
-from halo_forge.runs.earlier_versions import with_earlier_model_hash
+from halo_forge.runs.earlier_versions import earlier_problems, with_earlier_model_hash
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
@@ -83,7 +80,7 @@ from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
+from halo_forge.types import Caveat, JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
@@ -200,9 +197,8 @@ class FromModel:
         faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self.judgeable.problems}
         for problem_id, fault in faults.items():
             self._listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
-        if faults and not self._spec.fresh:
-            with store_errors(self.output):
-                stored = peek(RunFiles.of(self.output))
+        if faults:
+            stored = self._kept_work(judging.problems)
             for problem_id, _ in stored.judged | stored.waiting:
                 faults.pop(problem_id, None)
         marked = mark_unjudgeable(self._chosen.problems, faults, allow_all=True)
@@ -212,7 +208,8 @@ class FromModel:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
         if not self._is_open:
             return judging
-        fitting = fitting_problems(judging.problems, self._engine, self._listener, None if dry_run else self._cancel)
+        chosen = replace(self._chosen, problems=judging.problems)
+        fitting = fitting_problems(chosen, self._engine, self._listener, None if dry_run else self._cancel)
         if fitting is judging.problems:
             return judging
         self._set_problems(replace(self._chosen, problems=fitting))
@@ -261,7 +258,7 @@ class FromModel:
     def _keep_stored_engine(self) -> None:
         """Switch to the fallback engine if the stored run used it, for example because the first did not start."""
         fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
-        if fallback_request is None or fallback_request.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
+        if fallback_request is None or fallback_request.source.engine in GGUF_ENGINES:
             return
         stored = started_run(RunFiles.of(self.output))
         if identity.as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
@@ -298,19 +295,7 @@ class FromModel:
 
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
-        if store is not None:
-            stored = StoredProgress(store.judged_keys, store.waiting_keys)
-        elif self._spec.fresh:
-            stored = StoredProgress()
-        else:
-            files = RunFiles.of(self.output)
-            with store_errors(self.output):
-                stored = peek(files)
-                for key in self._keys_to_regenerate(files):
-                    stored.judged.discard(key)
-                    stored.waiting.discard(key)
-            if self._spec.rejudge:
-                stored = StoredProgress(waiting=SampleKeys(stored.judged | stored.waiting))
+        stored = self._kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
         if self._is_open:
             engine = engine_plan(self._engine)
         else:
@@ -326,12 +311,25 @@ class FromModel:
             return None
         return plan_episodes(self._spec, agent, capabilities(self._engine).lanes if self._is_open else None, remaining)
 
-    def _keys_to_regenerate(self, files: RunFiles) -> Iterator[SampleKey]:
-        """The stored samples that resuming will regenerate: refused ones, and episodes at a raised step limit."""
-        if self._spec.retry_refused:
-            yield from (stored.sample.key for stored in stored_samples(files, is_refused))
-        if step_limit.raises_limit(read_identity(files), self._spec):
-            yield from (stored.sample.key for stored in stored_samples(files, step_limit.ended_at_limit))
+    def _kept_work(self, problems: ProblemSet) -> StoredProgress:
+        """The stored samples that resuming will keep, and which of them will keep their verdicts."""
+        if self._spec.fresh:
+            return StoredProgress()
+        files = RunFiles.of(self.output)
+        with store_errors(self.output):
+            kept, settings = peek(files), read_identity(files)
+            earlier = earlier_problems(files, settings, problems, self._spec)
+            refused = stored_samples(files, is_refused) if self._spec.retry_refused else ()
+            raises_limit = step_limit.raises_limit(settings, self._spec)
+            continued = stored_samples(files, step_limit.ended_at_limit) if raises_limit else ()
+            for regenerated in chain(refused, continued):
+                kept.judged.discard(regenerated.sample.key)
+                kept.waiting.discard(regenerated.sample.key)
+
+        if earlier is not None and earlier.are_corrected:
+            keys = ((earlier.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
+            return StoredProgress(waiting=SampleKeys(keys))
+        return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if self._spec.rejudge else kept
 
     @property
     def _name(self) -> str:
@@ -369,7 +367,7 @@ class FromModel:
         answer_tokens = longest_answer(problems, self._sampling)
         # The prompt of a later try also contains all earlier answers and their feedback.
         prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer_tokens + feedback.MAX_BYTES)
-        self._request = EngineRequest(
+        request = EngineRequest(
             source,
             self._sampling,
             prompt_bytes,
@@ -379,19 +377,19 @@ class FromModel:
             spec.chosen_sampling(),
             dry_run,
         )
-        engine = open_engine(self._request)
+        engine = open_engine(request)
+        has_fallen_back = engine.info.engine == source.otherwise
+        self._request = (fallback(request) or request) if has_fallen_back else request
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
         if is_fill_in_the_middle and not isinstance(engine, Sampler):
             engine = self._with_fim_template(engine, self._request)
         self._learned = learned_by(source)
         if (path := users_files(source)) is not None and path.is_dir():
             self._weights = resolve(path, hub.fetch)
-        info = engine.info
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
-        self._size_bytes = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
-        has_fallen_back = info.engine == source.otherwise
+        self._size_bytes = engine.info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         self._engine_reason = f"{source.engine} could not" if has_fallen_back else (source.why or "asked for")
         stands_in = source.built_in is not None and source.built_in.name != spec.model
         self._is_as_asked = not has_fallen_back and not stands_in
@@ -588,7 +586,7 @@ class FromModel:
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """Yield one JSON object per judged sample for ``--results-jsonl``: its problem id, text and verdict."""
         lines: dict[str, dict[int, JSONObject]] = {problem.id: {} for problem in self._chosen.problems.problems}
-        for judged in self.scope.of(store.read_judged()):  # the store has them in the order of their verdicts
+        for judged in self.judgeable.of(store.read_judged()):  # the store has them in the order of their verdicts
             sample = judged.sample
             lines[sample.problem_id][sample.index] = {sample.form.value: sample.text, **to_human_eval(judged.verdict)}
         for problem_id, by_index in lines.items():

@@ -13,7 +13,7 @@ from halo_forge.errors import EngineUnfit, ModelError
 from halo_forge.models import fim
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings
 from halo_forge.models.prompt_style import PromptChoice
-from halo_forge.models.registry import ModelSource
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
 from halo_forge.runs import from_model, opening_notes
 from halo_forge.runs.from_model import FromModel
@@ -84,6 +84,7 @@ def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine)
     result, events = run(samples=2)
     assert events.notes[-1] == "note: the engine's version has changed, and the result names both: 1.0, then 2.0"
     assert [alarm.partition(";")[0] for alarm in events.alarms] == ["WARNING: running on GPU, 1 of 4 layers offloaded"]
+    assert "raise gpu_layers if you set it" in events.alarms[0]
     model = result.run["model"]
     assert (model["engine_version"], model["stages"]) == ("1.0, then 2.0", ["sft"])
     assert [device["device"] for device in model["devices"]] == ["CPU", "GPU"]
@@ -112,6 +113,25 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
 
     engine.load_error = EngineUnfit("no such layer")
     assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # its samples are from the first engine
+
+
+def test_an_unfit_engine_is_not_tried_again_for_the_template_of_fill_in_the_middle(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    attempts = []
+
+    def open_unfit(request: EngineRequest) -> FakeEngine:
+        attempts.append(request)
+        raise EngineUnfit("the export failed")
+
+    monkeypatch.setitem(ENGINES, "scripted", open_unfit)
+    second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
+    vars(second).update(known_tokens=lambda tokens: fim.tokens_of("qwen"))
+    source = ModelSource("fake", "scripted", why="a test", otherwise="second")
+    monkeypatch.setattr(from_model, "find_model", lambda model, engine: source)
+    write_problems("a", prompt="echo ", suffix="\n")
+    assert run(samples=1)[1].notes[0] == "engine second (2.0): scripted could not"
+    assert (len(attempts), second.settings.fim_template) == (1, "qwen")
 
 
 def test_a_run_keeps_its_revision_of_the_prompts(engine: FakeEngine) -> None:
@@ -300,7 +320,17 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
     monkeypatch.setattr("halo_forge.tasks.registry.Tasks.set_up", lambda *_, **__: SetUp({"b": "no clone"}))
     assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
     assert run(samples=3)[1].plan.completion_tokens == 2 * 512  # it is asked again, so the plan counts it
+
+    write_lines("r.samples.jsonl", [line | {"refusal": "No."} for line in read_lines("r.samples.jsonl")])
+    assert run(retry_refused=True)[1].counts()[-1] == (2, 2, 2)  # no sample of b is kept
     assert run(fresh=True)[1].counts()[-1] == (2, 2, 2)
+
+
+def test_the_results_of_each_sample_lack_the_verdicts_that_no_longer_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(samples=1)
+    change_problems(monkeypatch, a={"fault": "no package"})
+    run(samples=1, results_jsonl=True)
+    assert [line["task_id"] for line in read_lines("r_results.jsonl")] == ["b"]
 
 
 @pytest.mark.parametrize(("first", "then", "kept", "default"), [(1, None, 64, 512), (None, 1, 512, 64)])
