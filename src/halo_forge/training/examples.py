@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
+from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
@@ -106,17 +107,14 @@ def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) ->
 
 def split_thinking(sample: Sample) -> tuple[str, str]:
     """A sample's thinking without its tags (empty if it has none), and its answer."""
-    text = sample.text
-    marks = thinking.marks_of(text) or thinking.THINK  # a server's template may have written the opening tag
-    thought, end, answer = text.partition(marks.end)
-    if sample.form is SampleForm.COMPLETION or not (thinking.thinks(text) or _closes_thinking(thought, end)):
+    text, answer = sample.text, strip_reasoning(sample.text)  # the answer that was judged
+    if sample.form is not SampleForm.SOLUTION or answer == text:
         return (sample.reasoning or "").strip(), text
-    return thought.split(marks.start, 1)[-1].removesuffix(marks.between).strip(), answer.lstrip("\n")
 
-
-def _closes_thinking(before: str, end: str) -> bool:
-    """Whether a closing tag without an opening one ends thinking. Inside a line, it may be a part of the program."""
-    return bool(end) and (not before or before.endswith("\n"))
+    answer = (answer or "").lstrip("\n")
+    marks = thinking.marks_of(text) or thinking.THINK  # a server's template may have written the opening tag
+    thought = text.removesuffix(answer).rpartition(marks.end)[0]
+    return thought.split(marks.start, 1)[-1].removesuffix(marks.between).strip(), answer
 
 
 def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:

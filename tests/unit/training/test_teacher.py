@@ -57,6 +57,18 @@ def test_a_closing_tag_inside_a_program_is_not_the_end_of_thinking() -> None:
     assert split_thinking(Sample("p", 0, text)) == ("", text)
 
 
+@pytest.mark.parametrize(
+    ("text", "thought"),
+    [
+        ("<think>Cut at `</think>`.</think>\n\na", "Cut at `</think>`."),
+        ("Hm.</think>a", "Hm."),
+        ("\n<think></think>a", ""),
+    ],
+)
+def test_thinking_ends_where_it_does_for_the_judge(text: str, thought: str) -> None:
+    assert split_thinking(Sample("p", 0, text)) == (thought, "a")
+
+
 def test_a_thought_is_not_joined_to_a_tag_that_ends_with_a_word() -> None:
     gemma = thinking.Marks("<|channel>thought", "<channel|>")
     assert with_thinking(gemma, "", "Let me see.", "a") == "<|channel>thought\nLet me see.<channel|>a"
