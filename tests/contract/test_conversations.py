@@ -281,6 +281,17 @@ def test_no_empty_thinking_is_added_to_an_answer_that_has_its_own_or_needs_none(
     assert (text.count("TEXT"), text.count("</think>"), encoded.remarks[Remark.TEXT]) == (2, blocks, 0)
 
 
+@pytest.mark.parametrize("template", ["qwen3", "qwen3_5_think", "glm4_7"])
+def test_a_template_does_not_split_an_answer_at_a_quoted_tag(
+    student: Student, words: Any, tmp_path: Path, template: str
+) -> None:
+    row, answer = row_with_other_tools(), 'text.split("</think>")'
+    for position in (3, 6):
+        row["messages"][position]["content"] = answer
+    text = "".join(learned(read([row], student(template), tmp_path), words))
+    assert (text.count(answer), text.count("</think>")) == (2, 4)
+
+
 def test_a_result_that_the_template_drops_is_refused_without_tools_too(student: Student, tmp_path: Path) -> None:
     roles = ("user", "assistant", "tool", "assistant")
     rows = [{"messages": [{"role": role, "content": "text"} for role in roles]}]
