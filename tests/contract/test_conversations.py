@@ -292,6 +292,13 @@ def test_a_template_does_not_split_an_answer_at_a_quoted_tag(
     assert (text.count(answer), text.count("</think>")) == (2, 4)
 
 
+def test_a_refused_prompt_with_tools_is_named_by_its_line(student: Student, tmp_path: Path) -> None:
+    row = row_with_other_tools()
+    row["messages"][3]["weight"] = 0
+    with pytest.raises(TemplateRefused, match=r"rows.jsonl:1: This model only supports single tool-calls"):
+        read([row], student("llama3_1"), tmp_path)
+
+
 def test_a_result_that_the_template_drops_is_refused_without_tools_too(student: Student, tmp_path: Path) -> None:
     roles = ("user", "assistant", "tool", "assistant")
     rows = [{"messages": [{"role": role, "content": "text"} for role in roles]}]

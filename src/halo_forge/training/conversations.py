@@ -107,11 +107,15 @@ def has_end_token(tokenizer: PromptTokenizer, text: str) -> bool:
     return text.rstrip().endswith(tuple(map(tokenizer.token_text, tokenizer.eos_token_ids)))
 
 
-def shows_tools(tokenizer: PromptTokenizer, tools: Sequence[JSONObject], messages: list[JSONObject]) -> bool:
-    """Whether the chat template puts `tools` into the prompt of `messages`."""
+def shows_tools(
+    tokenizer: PromptTokenizer,
+    tools: Sequence[JSONObject],
+    messages: list[JSONObject],
+    name: str = "a prompt with tools",
+) -> bool:
+    """Whether the chat template puts `tools` into the prompt of `messages`. `name` is for error messages."""
     if not tokenizer.has_template:
         return False
-    name = "a prompt with tools"
     return tokenizer.render_messages(messages, tools, name) != tokenizer.render_messages(messages, (), name)
 
 
@@ -125,18 +129,20 @@ class _Encoder:
         self._messages = conversation.messages
 
     def examples(self) -> list[Example]:
-        answers = self._conversation.answers
+        answers, tools = self._conversation.answers, self._conversation.tools
         if not answers:
             return []
-        if self._conversation.tools:
-            self._check_tools()
+        if tools and not shows_tools(self._tokenizer, tools, self._messages[: answers[0]], self._conversation.name):
+            advice = "train a model whose template handles tools, or record episodes with --agent-format text"
+            raise Unlearnable(f"the model's chat template ignores tools; {advice}")
+
         has_results = any(message["role"] == "tool" for message in self._messages)
-        if self._tokenizer.has_template and (self._conversation.tools or has_results):
+        if self._tokenizer.has_template and (tools or has_results):
             self._check_calls_and_results()
         if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
-        is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not self._conversation.tools
+        is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not tools
         if not self._tokenizer.has_template or (is_one_text and self._is_written_plainly(answers[0])):
             return [self._plain_example(position) for position in answers]
         sequences = list(self._sequences())
@@ -152,11 +158,6 @@ class _Encoder:
     def _plain_example(self, position: int) -> Example:
         prompt = self._tokenizer.encode_messages(self._messages[:position], self._conversation.name)
         return plain_example(self._tokenizer, prompt, self._messages[position]["content"])
-
-    def _check_tools(self) -> None:
-        advice = "train a model whose template handles tools, or record episodes with --agent-format text"
-        if not shows_tools(self._tokenizer, self._conversation.tools, self._messages[: self._conversation.answers[0]]):
-            raise Unlearnable(f"the model's chat template ignores tools; {advice}")
 
     def _check_calls_and_results(self) -> None:
         """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
