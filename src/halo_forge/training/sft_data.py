@@ -255,7 +255,7 @@ class _Reader:
                 if value is None or not str(value).strip():
                     fault = "missing" if value is None else "empty"
                     advice = "give 'prompt' and 'completion', or 'messages'"
-                    if row.unread:
+                    if value is None and row.unread:
                         advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
                     raise _UnusableRow(f"'{name}' is {fault}; {advice}")
             data = checked(TextsRecord, record, self.source)

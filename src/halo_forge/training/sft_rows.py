@@ -78,8 +78,7 @@ class Row:
         else:
             answer = self._answer()
             question = self._question(answer)
-            has_no_answer = answer is None and self._cells.keys().isdisjoint(_ANSWERS)
-            if "text" in self.unread and (question is None or (has_no_answer and str(question) in self._text)):
+            if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
                 return {"text": self._take("text")}
 
         if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
@@ -113,12 +112,15 @@ class Row:
         return self._cells.get(name)
 
     def _answer(self) -> Any:
-        names = self._present((*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)))
+        columns = [name for name in (*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)) if name in self._cells]
+        names = self._present(columns)
         has_text = any(isinstance(self._cells[name], str) for name in names)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
-        if "completion" in self._cells or not names:
+        if "completion" in columns:
             return self._take("completion")
+        if not names:
+            return "" if columns else None
         # One column may be an excerpt of another, such as its code. Otherwise `output` may be what the code prints.
         texts = {name: str(self._cells[name]).strip() for name in names}
         longest = max(names, key=lambda name: len(texts[name]))
@@ -189,7 +191,7 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
 
 def _is_answered_in(text: str, answer: str) -> bool:
     """Whether a text includes its answer. A short one may be in the question by chance, so it has to end the text."""
-    if answer not in text:
+    if not answer or answer not in text:
         return False
     rest = text[text.rfind(answer) + len(answer) :].lstrip(".`\n ")  # a full stop or a fence may close it
     return len(answer) > _SHORT_ANSWER or _SPECIAL_TOKENS.fullmatch(rest) is not None
