@@ -86,7 +86,7 @@ class Row:
         if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
         if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
-            history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
+            history = parse_if_json(self._take_unread("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
                 if not isinstance(pair, list) or len(pair) != 2:
@@ -110,6 +110,10 @@ class Row:
     def _take(self, name: str) -> Any:
         self.unread.pop(name, None)
         return self._cells.get(name)
+
+    def _take_unread(self, name: str) -> Any:
+        """``None`` if the column is a part of the prompt or the answer already."""
+        return self._take(name) if name in self.unread else None
 
     def _answer(self) -> Any:
         columns = [name for name in (*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)) if name in self._cells]
@@ -156,7 +160,7 @@ class Row:
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
             messages.insert(0, {"role": "system", "content": self._take(names[0])})
-        return {"messages": messages, "tools": self._take("tools")}
+        return {"messages": messages, "tools": self._take_unread("tools")}
 
 
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:

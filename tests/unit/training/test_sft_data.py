@@ -225,6 +225,12 @@ def test_a_named_column_is_no_mark(file: Callable[..., str]) -> None:
     assert read_named(rows, "code", "label") == [("[u:q]", "0|")]
 
 
+@pytest.mark.parametrize("column", ["history", "tools"])
+def test_a_named_column_is_read_only_once(file: Callable[..., str], column: str) -> None:
+    rows = file({"system": "s", column: "x", "ask": "q", "say": "a"})
+    assert read_named(rows, f"{column} ask", "say") == [("[s:s][u:x\n\nq]", "a|")]
+
+
 def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[..., str]) -> None:
     assert read_named(file("Ask Me,Say It", "q,a"), "ask_me", "say_it") == [("[u:q]", "a|")]
 
