@@ -81,8 +81,8 @@ class Row:
             if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
                 return {"text": self._take("text")}
 
-        if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
-            question, answer = parse_if_json(question), as_objects(parse_if_json(answer)) or answer
+        if isinstance(question, str) and _as_messages(as_objects(parse_if_json(question))):  # a list, in CSV
+            question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
         if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
         if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
@@ -103,8 +103,8 @@ class Row:
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
         values = [self._take(name) for name in self._present(names)]
-        if len(values) == 1 and _are_messages(values[0]):
-            return values[0]
+        if len(values) == 1 and (messages := _as_messages(values[0])):
+            return messages
         return "\n\n".join(map(_as_text, values)) or None
 
     def _take(self, name: str) -> Any:
@@ -201,8 +201,14 @@ def _is_answered_in(text: str, answer: str) -> bool:
     return len(answer) > _SHORT_ANSWER or _SPECIAL_TOKENS.fullmatch(rest) is not None
 
 
-def _are_messages(value: object) -> bool:
-    return any(item.keys() >= {"role", "content"} for item in as_objects(value))
+def _as_messages(value: object) -> list[Any]:
+    """One or several messages as a list; empty for any other value."""
+    items = value if isinstance(value, list) else [value]
+    for item in as_objects(items):
+        role = str(item.get("role") or item.get("from")).lower()
+        if role in ("user", "assistant", *_ROLES) and item.keys() & {"content", "value", "tool_calls"}:
+            return items
+    return []
 
 
 def _as_text(value: object) -> str:

@@ -237,6 +237,8 @@ def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[.
 
 def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> None:
     assert read_named(file({"prompt": "q", "chosen": TURNS[1:3]}), "prompt", "chosen") == [("[u:q]", "a|")]
+    sharegpt = {"conversations": [{"from": "human", "value": "q"}], "chosen": {"from": "gpt", "value": "a"}}
+    assert read_named(file(sharegpt), "conversations", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
@@ -511,6 +513,7 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     question, answer = '[{"role": "user", "content": "q"}]', '[{"role": "assistant", "content": "a"}]'
     assert examples(question, answer) == examples(question, "a") == [("[u:q]", "a|")]
     assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
+    assert examples(question, '[{"x": 1}]') == [("[u:q]", '[{"x": 1}]|')]
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
 
 
