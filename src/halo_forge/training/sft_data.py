@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -41,17 +40,22 @@ from halo_forge.training.conversations import (
 )
 from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
-from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, continued, parse_if_json
+from halo_forge.training.sft_rows import (
+    COLUMNS,
+    TURN_START,
+    Columns,
+    Row,
+    UnreadableRow,
+    chatml_messages,
+    continued,
+    parse_if_json,
+)
 from halo_forge.types import JSONObject, PromptStyle
 
 _ROLES = ("system", "user", "assistant", "tool")
 _ANSWER_KEYS = ("response", "output", "answer", "sql", "target", "conversations")  # not read as a reference solution
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
-_TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
-    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
-    r"<start_of_turn>|<\|turn>)"
-)
 
 
 class _UnusableRow(Exception):
@@ -304,7 +308,7 @@ class _Reader:
             what = "'messages' need a chat model, and this is a base model; give 'prompt' and 'completion'"
             raise self.source.invalid(what, record)
         questions = [message.content for message in data.messages if message.role == "user"]
-        if any(map(_TURN_START.match, questions)):
+        if any(map(TURN_START.match, questions)):
             what = "a prompt is written in a chat template already, and would get the model's template too"
             raise self.source.invalid(f"{what}; give its plain text, or add --prompt-style completion", record)
         for position, message in enumerate(data.messages):

@@ -28,11 +28,15 @@ _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_corre
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
-_CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
+_CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\r?\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
+TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
+    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
+    r"<start_of_turn>|<\|turn>)"
+)
 
 
 class UnreadableRow(UserError):
@@ -85,7 +89,8 @@ class Row:
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
         if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
+        is_plain = question and not TURN_START.match(str(question))  # otherwise it has its system prompt already
+        if as_chat and is_plain and answer and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take_unread("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:

@@ -189,6 +189,11 @@ def chatml(*turns: dict[str, str]) -> str:
         ),
         ({"input": '[{"role": "admin"}]', "output": "a"}, [('[u:[{"role": "admin"}]]', "a|")]),
         ({"text": f"<s>{chatml(*TURNS[:3])}<|im_end|>"}, [("[s:s][u:q]", "a|")]),
+        ({"text": chatml(*TURNS[:3]).replace("\n", "\r\n")}, [("[s:s][u:q]", "a|")]),
+        (
+            {"system": "s", "prompt": chatml(*TURNS[:2]) + "<|im_start|>assistant\n", "output": "a"},
+            [("[s:s][u:q]", "a|")],
+        ),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
