@@ -48,12 +48,13 @@ from halo_forge.training.sft_rows import (
     UnreadableRow,
     chatml_messages,
     continued,
+    has_answers,
     parse_if_json,
 )
 from halo_forge.types import JSONObject, PromptStyle
 
 _ROLES = ("system", "user", "assistant", "tool")
-_ANSWER_KEYS = ("response", "output", "answer", "sql", "target", "conversations")  # not read as a reference solution
+_REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 
@@ -174,9 +175,11 @@ def as_problem_set(name: str) -> ProblemSet | None:
     source = Source(name, SampleFileError, COLUMNS)
     with open_file(name, source) as stream:
         first = next(read_records(stream, source), None)
-    if first is None or not first.data.keys().isdisjoint({"completion", "messages"}) or not has_tests(first.data):
+    if first is None or {"completion", "messages"} & set(map(str.lower, first.data)) or not has_tests(first.data):
         return None
-    without_answers = {key: value for key, value in first.data.items() if key.lower() not in _ANSWER_KEYS}
+    without_answers = {
+        key: value for key, value in first.data.items() if key in _REFERENCE_KEYS or not has_answers(key)
+    }
     has_answer = len(without_answers) < len(first.data)
     try:
         problems = load_problems(name)

@@ -168,6 +168,10 @@ class Row:
         return {"messages": messages, "tools": self._take_unread("tools")}
 
 
+def has_answers(column: str) -> bool:
+    return column.lower() in (*_ANSWERS, *_CONVERSATIONS) or _RIGHT_ANSWER.fullmatch(column.lower()) is not None
+
+
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
     if completion[: len(prompt)] == prompt:

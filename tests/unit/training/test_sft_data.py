@@ -529,7 +529,7 @@ def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str
 def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: Callable[..., str]) -> None:
     row = {"prompt": "Write f.", "response": "def f(): return 1", "tests": "assert f() == 1"}
     assert as_problem_set(file(row)) is None
-    for name in ("Output", "target"):
+    for name in ("Output", "target", "Completion", "Code", "gold_sql", "conversation"):
         assert as_problem_set(file({"prompt": "Write f.", name: row["response"], "tests": row["tests"]})) is None
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
