@@ -224,18 +224,19 @@ class _Reader:
                 raise Cancelled("stopped")
             row = Row(record.data, self.columns)
             absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
-            if row.is_bad():
-                bad_rows += 1
-                continue
             try:
-                all_encoded.add(self._encode(row, record))
+                encoded = Encoded() if row.is_bad() else self._encode(row, record)
             except _UnusableRow as error:
                 unusable.append(self.source.invalid(str(error), record))
+                continue
             except (UnreadableRow, Unlearnable) as error:
                 raise self.source.invalid(str(error), record) from None
-            else:
+            if encoded.examples:
+                all_encoded.add(encoded)
                 good_rows += 1
                 unread |= row.unread
+            else:  # the row is marked, or each of its answers is
+                bad_rows += 1
 
         if absent:
             raise self.source.invalid(f"no row has the column {quote(min(absent))}; correct its name")
@@ -324,7 +325,7 @@ class _Reader:
         answers = _answer_positions(data.messages)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         encoded = encode_conversation(self.tokenizer, conversation)
-        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions))) if answers else encoded
+        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
 
 
 def _answer_positions(messages: list[MessageRecord]) -> list[int]:

@@ -538,6 +538,7 @@ def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: C
     unlearned = {"messages": [TURNS[3], TURNS[4] | {"weight": 0}]}
     data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
     assert (len(data.examples), len(data.fingerprints)) == (1, 1)
+    assert data.notes == ["note: 1 row marked as bad, and left out"]
 
 
 def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
