@@ -69,11 +69,13 @@ def _validate_role(value: str) -> str:
     return value
 
 
-def _validate_unicode(value: JSONObject) -> JSONObject:
+def _validate_json(value: JSONObject) -> JSONObject:
     try:
         json.dumps(value, ensure_ascii=False).encode()
     except UnicodeEncodeError:
         raise PydanticCustomError("surrogate", "holds half of a surrogate pair; remove it") from None
+    except TypeError:  # in a table
+        raise PydanticCustomError("json", "holds a value that is not JSON, such as a date; make it a text") from None
     return value
 
 
@@ -82,7 +84,7 @@ def _refuse_function_call(value: object) -> None:
         raise PydanticCustomError("function_call", "is an old form of a tool call; write it as 'tool_calls'")
 
 
-_Object = Annotated[dict[str, Any], BeforeValidator(parse_if_json), AfterValidator(_validate_unicode)]
+_Object = Annotated[dict[str, Any], BeforeValidator(parse_if_json), AfterValidator(_validate_json)]
 
 
 class FunctionRecord(StrictRecord):

@@ -12,7 +12,9 @@ from datetime import date
 from pathlib import Path
 from typing import Any, cast
 
+import pyarrow
 import pytest
+from pyarrow import parquet
 
 from halo_forge._util.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
@@ -348,6 +350,13 @@ def test_a_fault(file: Callable[..., str], line: Any, says: str) -> None:
     assert said.startswith(f"a.jsonl:3: {says}" if says else "refused a.jsonl:3")
     assert "\n" not in said
     assert isinstance(caught.value, SampleFileError if says else ModelError)
+
+
+def test_a_date_in_the_arguments_of_a_call(tmp_path: Path) -> None:
+    row = {"messages": calling({"day": date(2026, 1, 2)}), "tools": TOOLS}
+    parquet.write_table(pyarrow.Table.from_pylist([row]), tmp_path / "a.parquet")
+    with pytest.raises(SampleFileError, match="arguments' holds a value that is not JSON"):
+        read(str(tmp_path / "a.parquet"))
 
 
 def test_a_fault_in_a_list(file: Callable[..., str]) -> None:
