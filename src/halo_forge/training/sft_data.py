@@ -311,12 +311,14 @@ class _Reader:
     def _conversation(self, record: Record) -> Encoded:
         data = checked(ConversationRecord, record, self.source)
         if self.tokenizer.style is not PromptStyle.CHAT:
-            what = "'messages' need a chat model, and this is a base model; give 'prompt' and 'completion'"
+            what = "'messages' need a chat model and --prompt-style chat; otherwise give 'prompt' and 'completion'"
             raise self.source.invalid(what, record)
         questions = [message.content for message in data.messages if message.role == "user"]
         if any(map(TURN_START.match, questions)):
             what = "a prompt is written in a chat template already, and would get the model's template too"
-            raise self.source.invalid(f"{what}; give its plain text, or add --prompt-style completion", record)
+            raise self.source.invalid(
+                f"{what}; give its plain text, or a 'prompt' with --prompt-style completion", record
+            )
         for position, message in enumerate(data.messages):
             if message.tool_calls and message.role != "assistant":
                 raise self.source.invalid(f"'messages[{position}]' has tool calls; give it the role assistant", record)

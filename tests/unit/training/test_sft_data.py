@@ -369,7 +369,7 @@ def test_an_answer_may_be_as_long_as_the_model(file: Callable[..., str]) -> None
 
 
 def test_messages_for_a_base_model(file: Callable[..., str]) -> None:
-    with pytest.raises(SampleFileError, match=r"^a.jsonl:1: 'messages' need a chat model"):
+    with pytest.raises(SampleFileError, match=r"^a.jsonl:1: 'messages' need a chat model and --prompt-style chat"):
         read(file({"messages": TURNS}), BASE)
 
 
