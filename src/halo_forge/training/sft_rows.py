@@ -213,10 +213,10 @@ def _is_answered_in(text: str, answer: str) -> bool:
 def _as_messages(value: object) -> list[Any]:
     """One or several messages as a list; empty for any other value."""
     items = value if isinstance(value, list) else [value]
-    for item in as_objects(items):
-        role = str(item.get("role") or item.get("from")).lower()
-        if role in ("user", "assistant", *_ROLES) and item.keys() & {"content", "value", "tool_calls"}:
-            return items
+    for item in items:
+        match item:
+            case {"role": _, "content": _} | {"role": _, "tool_calls": _} | {"from": "human" | "gpt", "value": _}:
+                return items
     return []
 
 
