@@ -107,12 +107,7 @@ def has_end_token(tokenizer: PromptTokenizer, text: str) -> bool:
     return text.rstrip().endswith(tuple(map(tokenizer.token_text, tokenizer.eos_token_ids)))
 
 
-def shows_tools(
-    tokenizer: PromptTokenizer,
-    tools: Sequence[JSONObject],
-    messages: list[JSONObject],
-    name: str = "a prompt with tools",
-) -> bool:
+def shows_tools(tokenizer: PromptTokenizer, tools: Sequence[JSONObject], messages: list[JSONObject], name: str) -> bool:
     """Whether the chat template puts `tools` into the prompt of `messages`. `name` is for error messages."""
     if not tokenizer.has_template:
         return False

@@ -157,13 +157,9 @@ def read_data(
     reader = _Reader(source, tokenizer, max_length, columns)
     # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
     if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):
-        all_encoded = reader.read(_hub_records(name, source), cancel)
-    else:
-        with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
-            all_encoded = reader.read(read_records(stream, source), cancel)
-    if not all_encoded.examples:
-        raise source.invalid("there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'")
-    return all_encoded
+        return reader.read(_hub_records(name, source), cancel)
+    with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
+        return reader.read(read_records(stream, source), cancel)
 
 
 def as_problem_set(name: str) -> ProblemSet | None:
@@ -244,8 +240,10 @@ class _Reader:
             raise self.source.invalid(f"no row has the column {quote(min(absent))}; correct its name")
         if len(unusable) > _MAX_UNUSABLE_SHARE * (good_rows + len(unusable)):
             raise unusable[0]
-        if bad_rows and not good_rows:
-            raise self.source.invalid("every row is marked as bad, such as by a 'label' that is false; give good rows")
+        if not good_rows:
+            marked = "every row is marked as bad, such as by a 'label' that is false; give good rows"
+            empty = "there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'"
+            raise self.source.invalid(marked if bad_rows else empty)
         all_encoded.notes.extend(f"note: {note}" for note in self.source.notes)
         if unusable:
             all_encoded.notes.append(f"note: {pluralise(len(unusable), 'row')} left out, such as {unusable[0]}")

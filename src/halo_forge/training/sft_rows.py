@@ -21,7 +21,8 @@ _QUESTIONS = ("instruction", "question", "problem", "query")
 _DESCRIPTIONS = ("title", "description")  # the question of a row without one of the above, as in LeetCode
 _DETAILS = ("context", "input")  # they follow the question
 _ANSWERS = ("completion", "response", "output", "solution", "answer", "code", "sql", "target")
-_RIGHT_ANSWER = re.compile(rf"(gold|golden|reference|canonical)_({'|'.join((*_ANSWERS, 'query'))})")
+_RIGHT = "(gold|golden|reference|canonical)_"
+_ANSWER = re.compile(rf"({_RIGHT})?({'|'.join(_ANSWERS)})|{_RIGHT}query")
 _SYSTEM_PROMPTS = ("system", "system_prompt")
 # A row is bad if one of these is false or 0. The first two are KTO's, in TRL and LLaMA-Factory.
 _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_correct", "success", "resolved", "verified")
@@ -78,7 +79,7 @@ class Row:
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
-            return self._conversation(parse_if_json(self._take(names[0])))
+            return self._conversation(parse_if_json(self._take(names[0]) or []))
         else:
             answer = self._answer()
             question = self._question(answer)
@@ -91,7 +92,7 @@ class Row:
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
         is_plain = question and not TURN_START.match(str(question))  # otherwise it has its system prompt already
         if as_chat and is_plain and answer and self._present((*_SYSTEM_PROMPTS, "history")):
-            history = parse_if_json(self._take_unread("history")) or []  # Alpaca's pairs of a question and its answer
+            history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
                 if not isinstance(pair, list) or len(pair) != 2:
@@ -113,21 +114,15 @@ class Row:
         return "\n\n".join(map(_as_text, values)) or None
 
     def _take(self, name: str) -> Any:
-        self.unread.pop(name, None)
-        return self._cells.get(name)
-
-    def _take_unread(self, name: str) -> Any:
-        """``None`` if the column is a part of the prompt or the answer already."""
-        return self._take(name) if name in self.unread else None
+        """The value of a column; ``None`` if it is empty, or has been used already."""
+        return self._cells[name] if self.unread.pop(name, None) else None
 
     def _answer(self) -> Any:
-        columns = [name for name in (*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)) if name in self._cells]
+        columns = ["completion"] if "completion" in self._cells else list(filter(_ANSWER.fullmatch, self._cells))
         names = self._present(columns)
         has_text = any(isinstance(self._cells[name], str) for name in names)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
-        if "completion" in columns:
-            return self._take("completion")
         if not names:
             return "" if columns else None
         # One column may be an excerpt of another, such as its code. Otherwise `output` may be what the code prints.
@@ -145,7 +140,7 @@ class Row:
     def _question(self, answer: Any) -> Any:
         """The user's message. Beside an instruction, `prompt` and `text` are usually the whole row, formatted."""
         names = self._present(_QUESTIONS)
-        if "prompt" in self._cells and "completion" in self._cells:
+        if "prompt" in self.unread and "completion" in self._cells:
             return self._take("prompt")
         if not names and "prompt" in self.unread:
             names = ["prompt"]
@@ -156,7 +151,7 @@ class Row:
             return self._take(names[0])
         if other := next((name for name in names if not isinstance(self._cells[name], str)), None):
             raise UnreadableRow(f"'{other}' is no text; give --prompt-columns and --answer-columns")
-        return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._take("prompt")
+        return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._cells.get("prompt")
 
     def _conversation(self, turns: Any) -> JSONObject:
         if not isinstance(turns, list):
@@ -165,11 +160,11 @@ class Row:
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
             messages.insert(0, {"role": "system", "content": self._take(names[0])})
-        return {"messages": messages, "tools": self._take_unread("tools")}
+        return {"messages": messages, "tools": self._take("tools")}
 
 
 def has_answers(column: str) -> bool:
-    return column.lower() in (*_ANSWERS, *_CONVERSATIONS) or _RIGHT_ANSWER.fullmatch(column.lower()) is not None
+    return column.lower() in _CONVERSATIONS or _ANSWER.fullmatch(column.lower()) is not None
 
 
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:

@@ -73,7 +73,7 @@ def check_engines(plan: Plan) -> None:
 
 def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
     """Raise `ModelError` if the model cannot be sampled or trained with tool calls."""
-    if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}]):
+    if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}], "a prompt with tools"):
         raise ModelError(f"the model's chat template ignores tools; {_TEXT_FORMAT_HINT}")
     from halo_forge.models.gguf_export.tokenizer import NeedsConverter
     from halo_forge.models.gguf_export.write import check_supported
