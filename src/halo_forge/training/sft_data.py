@@ -299,6 +299,8 @@ class _Reader:
             return self._conversation(replace(record, data={"messages": messages}))
         first, *rest = self._raw_tokens(text)
         answer = tuple(rest) if has_end_token(self.tokenizer, text) else with_end(self.tokenizer, rest)
+        if not answer:
+            raise _UnusableRow("'text' has only an end token; leave the row out")
         return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
 
     def _raw_tokens(self, text: str) -> list[int]:

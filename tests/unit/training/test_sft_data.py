@@ -307,6 +307,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "'completion' must be a string"),
+        ({"text": "|"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
         ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is empty"),
         ({"id": 1, "text": "q", "code": ""}, "'completion' is empty; give 'prompt' and 'completion'"),
