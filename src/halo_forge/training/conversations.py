@@ -180,8 +180,9 @@ class _Encoder:
         """What the model has to write after `prompt`, and its end token."""
         message = self._messages[position]
         text, thought = message["content"].strip(), message.get(THOUGHT, "").strip()
-        if self._tokenizer.thinking_marks and thinking.THINK.end in text and strip_reasoning(text) == text:
-            message = {THOUGHT: ""} | message  # without this key, templates split the text at a tag that it only quotes
+        quotes_tag = thinking.THINK.end in text and strip_reasoning(text) == text
+        if quotes_tag and self._tokenizer.thinking_marks is thinking.THINK:
+            message = {THOUGHT: ""} | message  # without this key, templates split the text at the tag
         answer = self._as_rendered(self._messages[:position], prompt, message)
         if answer is None:  # some templates rewrite earlier turns once this message is appended
             answer = self._as_rendered([_DUMMY_QUESTION], self._render([_DUMMY_QUESTION]), message)

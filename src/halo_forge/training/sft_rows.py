@@ -108,7 +108,7 @@ class Row:
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
-        values = [self._take(name) for name in self._present(names)]
+        values = [self._take(name) for name in names if name in self.unread]
         if len(values) == 1 and (messages := _as_messages(values[0])):
             return messages
         return "\n\n".join(map(_as_text, values)) or None
