@@ -156,7 +156,7 @@ class Row:
     def _conversation(self, turns: Any) -> JSONObject:
         if not isinstance(turns, list):
             return {"messages": turns}
-        messages = [_message(turn) if isinstance(turn, dict) else turn for turn in turns]
+        messages = list(map(_message, turns))
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
             messages.insert(0, {"role": "system", "content": self._take(names[0])})
@@ -169,7 +169,7 @@ def has_answers(column: str) -> bool:
 
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
-    if completion[: len(prompt)] == prompt:
+    if list(map(_message, completion[: len(prompt)])) == list(map(_message, prompt)):
         completion = completion[len(prompt) :]
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
 
@@ -233,10 +233,13 @@ def _turns(role: str, value: Any) -> list[Any]:
     return value if isinstance(value, list) else [{"role": role, "content": value}]
 
 
-def _message(turn: JSONObject) -> JSONObject:
+def _message(turn: Any) -> Any:
     """A message with the usual role, a plain text, and a weight if it is not to be learned."""
+    if not isinstance(turn, dict):
+        return turn
     if turn.get("from"):  # ShareGPT
-        turn = turn | {"role": turn["from"], "content": turn.get("value", turn.get("content"))}
+        text = turn.get("value", turn.get("content"))
+        turn = turn | {"role": turn["from"], "content": text, "from": None, "value": None}
     message = {key: value for key, value in turn.items() if value is not None or key == "content"}
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:

@@ -244,8 +244,13 @@ def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[.
 
 def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> None:
     assert read_named(file({"prompt": "q", "chosen": TURNS[1:3]}), "prompt", "chosen") == [("[u:q]", "a|")]
-    sharegpt = {"conversations": [{"from": "human", "value": "q"}], "chosen": {"from": "gpt", "value": "a"}}
+    sharegpt: dict[str, Any] = {
+        "conversations": [{"from": "human", "value": "q"}],
+        "chosen": {"from": "gpt", "value": "a"},
+    }
     assert read_named(file(sharegpt), "conversations", "chosen") == [("[u:q]", "a|")]
+    whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
+    assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
