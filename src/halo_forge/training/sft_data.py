@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -41,17 +40,23 @@ from halo_forge.training.conversations import (
 )
 from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
-from halo_forge.training.sft_rows import COLUMNS, Columns, Row, UnreadableRow, chatml_messages, continued, parse_if_json
+from halo_forge.training.sft_rows import (
+    COLUMNS,
+    TURN_START,
+    Columns,
+    Row,
+    UnreadableRow,
+    chatml_messages,
+    continued,
+    has_answers,
+    parse_if_json,
+)
 from halo_forge.types import JSONObject, PromptStyle
 
 _ROLES = ("system", "user", "assistant", "tool")
-_ANSWER_KEYS = ("response", "output", "answer", "sql", "target", "conversations")  # not read as a reference solution
+_REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
-_TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
-    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
-    r"<start_of_turn>|<\|turn>)"
-)
 
 
 class _UnusableRow(Exception):
@@ -64,11 +69,13 @@ def _validate_role(value: str) -> str:
     return value
 
 
-def _validate_unicode(value: JSONObject) -> JSONObject:
+def _validate_json(value: JSONObject) -> JSONObject:
     try:
         json.dumps(value, ensure_ascii=False).encode()
     except UnicodeEncodeError:
         raise PydanticCustomError("surrogate", "holds half of a surrogate pair; remove it") from None
+    except TypeError:  # in a table
+        raise PydanticCustomError("json", "holds a value that is not JSON, such as a date; make it a text") from None
     return value
 
 
@@ -77,7 +84,7 @@ def _refuse_function_call(value: object) -> None:
         raise PydanticCustomError("function_call", "is an old form of a tool call; write it as 'tool_calls'")
 
 
-_Object = Annotated[dict[str, Any], BeforeValidator(parse_if_json), AfterValidator(_validate_unicode)]
+_Object = Annotated[dict[str, Any], BeforeValidator(parse_if_json), AfterValidator(_validate_json)]
 
 
 class FunctionRecord(StrictRecord):
@@ -150,13 +157,9 @@ def read_data(
     reader = _Reader(source, tokenizer, max_length, columns)
     # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
     if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):
-        all_encoded = reader.read(_hub_records(name, source), cancel)
-    else:
-        with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
-            all_encoded = reader.read(read_records(stream, source), cancel)
-    if not all_encoded.examples:
-        raise source.invalid("there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'")
-    return all_encoded
+        return reader.read(_hub_records(name, source), cancel)
+    with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
+        return reader.read(read_records(stream, source), cancel)
 
 
 def as_problem_set(name: str) -> ProblemSet | None:
@@ -170,9 +173,11 @@ def as_problem_set(name: str) -> ProblemSet | None:
     source = Source(name, SampleFileError, COLUMNS)
     with open_file(name, source) as stream:
         first = next(read_records(stream, source), None)
-    if first is None or not first.data.keys().isdisjoint({"completion", "messages"}) or not has_tests(first.data):
+    if first is None or {"completion", "messages"} & set(map(str.lower, first.data)) or not has_tests(first.data):
         return None
-    without_answers = {key: value for key, value in first.data.items() if key.lower() not in _ANSWER_KEYS}
+    without_answers = {
+        key: value for key, value in first.data.items() if key in _REFERENCE_KEYS or not has_answers(key)
+    }
     has_answer = len(without_answers) < len(first.data)
     try:
         problems = load_problems(name)
@@ -217,25 +222,28 @@ class _Reader:
                 raise Cancelled("stopped")
             row = Row(record.data, self.columns)
             absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
-            if row.is_bad():
-                bad_rows += 1
-                continue
             try:
-                all_encoded.add(self._encode(row, record))
+                encoded = Encoded() if row.is_bad() else self._encode(row, record)
             except _UnusableRow as error:
                 unusable.append(self.source.invalid(str(error), record))
+                continue
             except (UnreadableRow, Unlearnable) as error:
                 raise self.source.invalid(str(error), record) from None
-            else:
+            if encoded.examples:
+                all_encoded.add(encoded)
                 good_rows += 1
                 unread |= row.unread
+            else:  # the row is marked, or each of its answers is
+                bad_rows += 1
 
         if absent:
             raise self.source.invalid(f"no row has the column {quote(min(absent))}; correct its name")
         if len(unusable) > _MAX_UNUSABLE_SHARE * (good_rows + len(unusable)):
             raise unusable[0]
-        if bad_rows and not good_rows:
-            raise self.source.invalid("every row is marked as bad, such as by a 'label' that is false; give good rows")
+        if not good_rows:
+            marked = "every row is marked as bad, such as by a 'label' that is false; give good rows"
+            empty = "there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'"
+            raise self.source.invalid(marked if bad_rows else empty)
         all_encoded.notes.extend(f"note: {note}" for note in self.source.notes)
         if unusable:
             all_encoded.notes.append(f"note: {pluralise(len(unusable), 'row')} left out, such as {unusable[0]}")
@@ -255,7 +263,7 @@ class _Reader:
                 if value is None or not str(value).strip():
                     fault = "missing" if value is None else "empty"
                     advice = "give 'prompt' and 'completion', or 'messages'"
-                    if row.unread:
+                    if value is None and row.unread:
                         advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
                     raise _UnusableRow(f"'{name}' is {fault}; {advice}")
             data = checked(TextsRecord, record, self.source)
@@ -291,6 +299,8 @@ class _Reader:
             return self._conversation(replace(record, data={"messages": messages}))
         first, *rest = self._raw_tokens(text)
         answer = tuple(rest) if has_end_token(self.tokenizer, text) else with_end(self.tokenizer, rest)
+        if not answer:
+            raise _UnusableRow("'text' has only an end token; leave the row out")
         return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
 
     def _raw_tokens(self, text: str) -> list[int]:
@@ -301,12 +311,14 @@ class _Reader:
     def _conversation(self, record: Record) -> Encoded:
         data = checked(ConversationRecord, record, self.source)
         if self.tokenizer.style is not PromptStyle.CHAT:
-            what = "'messages' need a chat model, and this is a base model; give 'prompt' and 'completion'"
+            what = "'messages' need a chat model and --prompt-style chat; otherwise give 'prompt' and 'completion'"
             raise self.source.invalid(what, record)
         questions = [message.content for message in data.messages if message.role == "user"]
-        if any(map(_TURN_START.match, questions)):
+        if any(map(TURN_START.match, questions)):
             what = "a prompt is written in a chat template already, and would get the model's template too"
-            raise self.source.invalid(f"{what}; give its plain text, or add --prompt-style completion", record)
+            raise self.source.invalid(
+                f"{what}; give its plain text, or a 'prompt' with --prompt-style completion", record
+            )
         for position, message in enumerate(data.messages):
             if message.tool_calls and message.role != "assistant":
                 raise self.source.invalid(f"'messages[{position}]' has tool calls; give it the role assistant", record)
@@ -317,7 +329,7 @@ class _Reader:
         answers = _answer_positions(data.messages)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         encoded = encode_conversation(self.tokenizer, conversation)
-        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions))) if answers else encoded
+        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
 
 
 def _answer_positions(messages: list[MessageRecord]) -> list[int]:

@@ -21,18 +21,23 @@ _QUESTIONS = ("instruction", "question", "problem", "query")
 _DESCRIPTIONS = ("title", "description")  # the question of a row without one of the above, as in LeetCode
 _DETAILS = ("context", "input")  # they follow the question
 _ANSWERS = ("completion", "response", "output", "solution", "answer", "code", "sql", "target")
-_RIGHT_ANSWER = re.compile(rf"(gold|golden|reference|canonical)_({'|'.join((*_ANSWERS, 'query'))})")
+_RIGHT = "(gold|golden|reference|canonical)_"
+_ANSWER = re.compile(rf"({_RIGHT})?({'|'.join(_ANSWERS)})|{_RIGHT}query")
 _SYSTEM_PROMPTS = ("system", "system_prompt")
 # A row is bad if one of these is false or 0. The first two are KTO's, in TRL and LLaMA-Factory.
 _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_correct", "success", "resolved", "verified")
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
-_CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
+_CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\r?\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
+TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
+    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
+    r"<start_of_turn>|<\|turn>)"
+)
 
 
 class UnreadableRow(UserError):
@@ -74,19 +79,19 @@ class Row:
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
-            return self._conversation(parse_if_json(self._take(names[0])))
+            return self._conversation(parse_if_json(self._take(names[0]) or []))
         else:
             answer = self._answer()
             question = self._question(answer)
-            has_no_answer = answer is None and self._cells.keys().isdisjoint(_ANSWERS)
-            if "text" in self.unread and (question is None or (has_no_answer and str(question) in self._text)):
+            if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
                 return {"text": self._take("text")}
 
-        if isinstance(question, str) and _are_messages(parse_if_json(question)):  # in CSV
-            question, answer = parse_if_json(question), as_objects(parse_if_json(answer)) or answer
+        if isinstance(question, str) and _as_messages(as_objects(parse_if_json(question))):  # a list, in CSV
+            question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
         if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        if as_chat and question and answer and self._present((*_SYSTEM_PROMPTS, "history")):
+        is_plain = question and not TURN_START.match(str(question))  # otherwise it has its system prompt already
+        if as_chat and is_plain and answer and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
@@ -103,22 +108,23 @@ class Row:
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
-        values = [self._take(name) for name in self._present(names)]
-        if len(values) == 1 and _are_messages(values[0]):
-            return values[0]
+        values = [self._take(name) for name in names if name in self.unread]
+        if len(values) == 1 and (messages := _as_messages(values[0])):
+            return messages
         return "\n\n".join(map(_as_text, values)) or None
 
     def _take(self, name: str) -> Any:
-        self.unread.pop(name, None)
-        return self._cells.get(name)
+        """The value of a column; ``None`` if it is empty, or has been used already."""
+        return self._cells[name] if self.unread.pop(name, None) else None
 
     def _answer(self) -> Any:
-        names = self._present((*_ANSWERS, *filter(_RIGHT_ANSWER.fullmatch, self._cells)))
+        columns = ["completion"] if "completion" in self._cells else list(filter(_ANSWER.fullmatch, self._cells))
+        names = self._present(columns)
         has_text = any(isinstance(self._cells[name], str) for name in names)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
-        if "completion" in self._cells or not names:
-            return self._take("completion")
+        if not names:
+            return "" if columns else None
         # One column may be an excerpt of another, such as its code. Otherwise `output` may be what the code prints.
         texts = {name: str(self._cells[name]).strip() for name in names}
         longest = max(names, key=lambda name: len(texts[name]))
@@ -134,7 +140,7 @@ class Row:
     def _question(self, answer: Any) -> Any:
         """The user's message. Beside an instruction, `prompt` and `text` are usually the whole row, formatted."""
         names = self._present(_QUESTIONS)
-        if "prompt" in self._cells and "completion" in self._cells:
+        if "prompt" in self.unread and "completion" in self._cells:
             return self._take("prompt")
         if not names and "prompt" in self.unread:
             names = ["prompt"]
@@ -145,21 +151,25 @@ class Row:
             return self._take(names[0])
         if other := next((name for name in names if not isinstance(self._cells[name], str)), None):
             raise UnreadableRow(f"'{other}' is no text; give --prompt-columns and --answer-columns")
-        return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._take("prompt")
+        return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._cells.get("prompt")
 
     def _conversation(self, turns: Any) -> JSONObject:
         if not isinstance(turns, list):
             return {"messages": turns}
-        messages = [_message(turn) if isinstance(turn, dict) else turn for turn in turns]
+        messages = list(map(_message, turns))
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
             messages.insert(0, {"role": "system", "content": self._take(names[0])})
         return {"messages": messages, "tools": self._take("tools")}
 
 
+def has_answers(column: str) -> bool:
+    return column.lower() in _CONVERSATIONS or _ANSWER.fullmatch(column.lower()) is not None
+
+
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
-    if completion[: len(prompt)] == prompt:
+    if list(map(_message, completion[: len(prompt)])) == list(map(_message, prompt)):
         completion = completion[len(prompt) :]
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
 
@@ -189,14 +199,20 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
 
 def _is_answered_in(text: str, answer: str) -> bool:
     """Whether a text includes its answer. A short one may be in the question by chance, so it has to end the text."""
-    if answer not in text:
+    if not answer or answer not in text:
         return False
     rest = text[text.rfind(answer) + len(answer) :].lstrip(".`\n ")  # a full stop or a fence may close it
     return len(answer) > _SHORT_ANSWER or _SPECIAL_TOKENS.fullmatch(rest) is not None
 
 
-def _are_messages(value: object) -> bool:
-    return any(item.keys() >= {"role", "content"} for item in as_objects(value))
+def _as_messages(value: object) -> list[Any]:
+    """One or several messages as a list; empty for any other value."""
+    items = value if isinstance(value, list) else [value]
+    for item in items:
+        match item:
+            case {"role": _, "content": _} | {"role": _, "tool_calls": _} | {"from": "human" | "gpt", "value": _}:
+                return items
+    return []
 
 
 def _as_text(value: object) -> str:
@@ -217,10 +233,13 @@ def _turns(role: str, value: Any) -> list[Any]:
     return value if isinstance(value, list) else [{"role": role, "content": value}]
 
 
-def _message(turn: JSONObject) -> JSONObject:
+def _message(turn: Any) -> Any:
     """A message with the usual role, a plain text, and a weight if it is not to be learned."""
+    if not isinstance(turn, dict):
+        return turn
     if turn.get("from"):  # ShareGPT
-        turn = turn | {"role": turn["from"], "content": turn.get("value", turn.get("content"))}
+        text = turn.get("value", turn.get("content"))
+        turn = turn | {"role": turn["from"], "content": text, "from": None, "value": None}
     message = {key: value for key, value in turn.items() if value is not None or key == "content"}
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:

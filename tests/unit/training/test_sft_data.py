@@ -12,7 +12,9 @@ from datetime import date
 from pathlib import Path
 from typing import Any, cast
 
+import pyarrow
 import pytest
+from pyarrow import parquet
 
 from halo_forge._util.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
@@ -189,6 +191,11 @@ def chatml(*turns: dict[str, str]) -> str:
         ),
         ({"input": '[{"role": "admin"}]', "output": "a"}, [('[u:[{"role": "admin"}]]', "a|")]),
         ({"text": f"<s>{chatml(*TURNS[:3])}<|im_end|>"}, [("[s:s][u:q]", "a|")]),
+        ({"text": chatml(*TURNS[:3]).replace("\n", "\r\n")}, [("[s:s][u:q]", "a|")]),
+        (
+            {"system": "s", "prompt": chatml(*TURNS[:2]) + "<|im_start|>assistant\n", "output": "a"},
+            [("[s:s][u:q]", "a|")],
+        ),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
@@ -225,12 +232,25 @@ def test_a_named_column_is_no_mark(file: Callable[..., str]) -> None:
     assert read_named(rows, "code", "label") == [("[u:q]", "0|")]
 
 
+@pytest.mark.parametrize("column", ["history", "tools"])
+def test_a_named_column_is_read_only_once(file: Callable[..., str], column: str) -> None:
+    rows = file({"system": "s", column: "x", "ask": "q", "say": "a"})
+    assert read_named(rows, f"{column} ask", "say") == [("[s:s][u:x\n\nq]", "a|")]
+
+
 def test_named_answers_are_found_in_a_header_like_named_prompts(file: Callable[..., str]) -> None:
     assert read_named(file("Ask Me,Say It", "q,a"), "ask_me", "say_it") == [("[u:q]", "a|")]
 
 
 def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> None:
     assert read_named(file({"prompt": "q", "chosen": TURNS[1:3]}), "prompt", "chosen") == [("[u:q]", "a|")]
+    sharegpt: dict[str, Any] = {
+        "conversations": [{"from": "human", "value": "q"}],
+        "chosen": {"from": "gpt", "value": "a"},
+    }
+    assert read_named(file(sharegpt), "conversations", "chosen") == [("[u:q]", "a|")]
+    whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
+    assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
@@ -292,8 +312,10 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "'completion' must be a string"),
+        ({"text": "|"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
-        ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is missing"),
+        ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is empty"),
+        ({"id": 1, "text": "q", "code": ""}, "'completion' is empty; give 'prompt' and 'completion'"),
         ({"question": "q", "code": "print(1 + 1)", "output": "2"}, "both 'code' and 'output' may be the answer"),
         ({"prompt": "<s>[INST] q [/INST]", "completion": "a"}, "a prompt is written in a chat template already"),
         ({"messages": [{"role": "user", "content": [{"type": "image"}]}]}, "a message has a part that is no text"),
@@ -336,6 +358,13 @@ def test_a_fault(file: Callable[..., str], line: Any, says: str) -> None:
     assert isinstance(caught.value, SampleFileError if says else ModelError)
 
 
+def test_a_date_in_the_arguments_of_a_call(tmp_path: Path) -> None:
+    row = {"messages": calling({"day": date(2026, 1, 2)}), "tools": TOOLS}
+    parquet.write_table(pyarrow.Table.from_pylist([row]), tmp_path / "a.parquet")
+    with pytest.raises(SampleFileError, match="arguments' holds a value that is not JSON"):
+        read(str(tmp_path / "a.parquet"))
+
+
 def test_a_fault_in_a_list(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match=r"^a.jsonl: item 2: 'completion' is missing"):
         read(file(json.dumps([PAIR, {"prompt": "q"}])))
@@ -346,7 +375,7 @@ def test_an_answer_may_be_as_long_as_the_model(file: Callable[..., str]) -> None
 
 
 def test_messages_for_a_base_model(file: Callable[..., str]) -> None:
-    with pytest.raises(SampleFileError, match=r"^a.jsonl:1: 'messages' need a chat model"):
+    with pytest.raises(SampleFileError, match=r"^a.jsonl:1: 'messages' need a chat model and --prompt-style chat"):
         read(file({"messages": TURNS}), BASE)
 
 
@@ -504,6 +533,7 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     question, answer = '[{"role": "user", "content": "q"}]', '[{"role": "assistant", "content": "a"}]'
     assert examples(question, answer) == examples(question, "a") == [("[u:q]", "a|")]
     assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
+    assert examples(question, '[{"x": 1}]') == [("[u:q]", '[{"x": 1}]|')]
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
 
 
@@ -514,7 +544,7 @@ def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str
 def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: Callable[..., str]) -> None:
     row = {"prompt": "Write f.", "response": "def f(): return 1", "tests": "assert f() == 1"}
     assert as_problem_set(file(row)) is None
-    for name in ("Output", "target"):
+    for name in ("Output", "target", "Completion", "Code", "gold_sql", "conversation"):
         assert as_problem_set(file({"prompt": "Write f.", name: row["response"], "tests": row["tests"]})) is None
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
@@ -523,6 +553,7 @@ def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: C
     unlearned = {"messages": [TURNS[3], TURNS[4] | {"weight": 0}]}
     data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
     assert (len(data.examples), len(data.fingerprints)) == (1, 1)
+    assert data.notes == ["note: 1 row marked as bad, and left out"]
 
 
 def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
