@@ -5,7 +5,6 @@ Each leaves an ordinary result in the decision's folder. Files outside that fold
 
 from __future__ import annotations
 
-import glob
 import random
 import shutil
 import statistics
@@ -31,6 +30,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store.files import RunFiles, store_errors
 from halo_forge.store.identity import read_identity
+from halo_forge.store.ownership import read_document
 from halo_forge.types import Problem
 from halo_forge.types.events import Event, Finished, Listener, Note, Progress
 
@@ -110,12 +110,17 @@ class SampledModel:
 
 def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFiles]:
     """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
-    others = Path("results").glob(f"decide-*-{safe_name(problems.name)}/{glob.escape(name)}.json")
-    if spec.agent_program is not None and not spec.model_name:  # such a run is named after its program too
-        name = f"{name} in {read_program(str(spec.agent_program)).name}"
+    paths = sorted(Path("results").glob(f"decide-*-{safe_name(problems.name)}/{name}.json"))
+    is_named_after_program = spec.agent_program is not None and not spec.model_name
+    program = f" in {read_program(str(spec.agent_program)).name}" if is_named_after_program else ""
+    for record in Path("results").glob(f"*{safe_name(problems.name)}.run.json"):
+        result = record.with_suffix("").with_suffix(".json")
+        if result.stem == safe_name(_name_in_run(result, name) + program, problems.name):
+            paths.insert(0, result)
+
     prompts = problem_hashes(problems)["prompts"]
     runs = []
-    for path in (Path("results", f"{safe_name(name, problems.name)}.json"), *sorted(others)):
+    for path in paths:
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
             identity = read_identity(run) or {}
@@ -125,6 +130,16 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             if identity and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
+
+
+def _name_in_run(result: Path, name: str) -> str:
+    """A run's own name for its model, if `name` was made from that name or from its server's URL; else `name`."""
+    with suppress(OSError, ValueError, LookupError, TypeError):
+        url, _, served = str(read_document(result)["run"]["model"]["source"]).partition("#")
+        own = str(read_document(RunFiles.of(result).run)["model"]["name"])  # a server's ignores --model-name
+        if name in map(safe_name, (own, served, url, url.removesuffix("/v1"))):
+            return own
+    return name
 
 
 def _copy_run(run: RunFiles, copy: RunFiles) -> None:

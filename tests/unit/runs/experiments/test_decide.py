@@ -277,6 +277,20 @@ def test_the_same_model_on_two_servers_is_named_by_their_addresses() -> None:
     assert [one.title for one in plan.runs] == [f"tiny-{address}" for address in addresses]
 
 
+def test_a_bare_url_reuses_only_the_run_of_that_server() -> None:
+    with serving() as first, serving() as second:
+        run(model=first.url, samples=1, output=None)
+        run(model=second.url, samples=1, limit=1, output=None, model_name="tuned")  # may have had other weights
+        _, events = decided(first.url.removesuffix("/v1"), second.url, max_samples=1)
+    assert [note for note in events.notes if "results/" in note] == ["note: the samples of results/tiny-p.json are used"]
+
+
+def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
+    run(model=BAD, samples=1, output=None, model_name="bad (1)")
+    (found,) = earlier_runs("bad--1", spec(), load_problems("p.jsonl"))
+    assert found.result == Path("results/bad--1--p.json")
+
+
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     resume = "have no verdict; run the same command to resume"
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
