@@ -11,6 +11,7 @@ Limits: pass@1, and the same number of samples from both models. Nothing here sa
 
 from __future__ import annotations
 
+import itertools
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -29,7 +30,6 @@ _LAST_ALPHA_SHARE = 0.5  # the share of `ALPHA` that is reserved for the last an
 _MAX_INTERIM_SHARE = 0.75  # of all problems or samples; a larger interim analysis would save too little
 _FUTILITY_CHANCE = 0.1  # sampling stops if the chance of a decision with all samples is below this
 _QUANTILES = [NormalDist().inv_cdf((i + 0.5) / 40) for i in range(40)]  # 40 equally likely normal values
-_MAX_PROBLEMS_SEARCHED = 500  # only a margin of nearly 100 points needs more
 
 
 class Conclusion(StrEnum):
@@ -154,9 +154,9 @@ def can_settle(question: Question, problems: int, max_samples: int) -> bool:
     return any(question.is_settled(evidence.low, evidence.high) for evidence in outcomes)
 
 
-def fewest_problems(question: Question, max_samples: int) -> int | None:
-    """The fewest problems with which `can_settle` holds; ``None`` if no realistic number does."""
-    return next((count for count in range(1, _MAX_PROBLEMS_SEARCHED) if can_settle(question, count, max_samples)), None)
+def fewest_problems(question: Question, max_samples: int) -> int:
+    """The fewest problems with which `can_settle` holds. A dozen or so are enough for any margin."""
+    return next(count for count in itertools.count(1) if can_settle(question, count, max_samples))
 
 
 def _final_settle_chance(gaps: Sequence[float], removed_variance: float, last: Look, question: Question) -> float:

@@ -319,8 +319,7 @@ def _check_enough_problems(question: Question, looks: Sequence[Look], observatio
     unit = "problem" if observations == last.problems else "problem group"
     size = pluralise(observations, unit)
     if not can_settle(question, observations, samples):
-        fewest = fewest_problems(question, samples)
-        needed = "give a smaller --margin" if fewest is None else f"give at least {fewest} {unit}s, better a hundred"
+        needed = f"give at least {fewest_problems(question, samples)} {unit}s, better a hundred"
         raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
     zero_differences = [0.0] * observations
     if question.margin_points and not question.is_settled(*margin.margin_interval(zero_differences, last.alpha)):
