@@ -319,6 +319,7 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
             )
             for output in ("-", "x.json", "p.jsonl")
         ),
+        ([BAD, GOOD], {"output": ""}, "--output '': a decision leaves two results"),
         ([BAD, GOOD], {"output": "x", "html": "x/decision.json"}, "--html and --output would both write"),
         ([BAD, GOOD], {"samples": 3}, "--samples is for a single run; give --max-samples"),
         ([BAD, GOOD], {"k": 1}, "--k is for a single run; leave it out"),
