@@ -130,7 +130,7 @@ def page_output(html: str | Path | None, name: str = "report") -> Output | None:
     """The HTML report of ``--html``, if one was requested. In a directory, it is called ``NAME.html``."""
     if html is None:
         return None
-    page = file_or_in_folder(str(html), f"{name}.html")
+    page = file_or_in_folder(str(html), f"{name.strip('.') or 'report'}.html")  # the folders . and .. have no name
     check_writable(page.parent, f"--html {quote_path(str(html))}")
     return Output(page, head_matches(rb'<meta name="generator" content="halo-forge '), "--html")
 

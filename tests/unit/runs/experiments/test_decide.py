@@ -166,6 +166,11 @@ def test_rejudging_also_covers_the_problems_of_later_looks() -> None:
     assert [look.look.problems for look in decision.looks] == [32, 44]
 
 
+def test_the_report_of_a_decision_in_the_current_folder_is_not_hidden() -> None:
+    decided(BAD, GOOD, output=".", html="pages/")
+    assert files_in("pages") == ["report.html"]
+
+
 def test_the_later_tries_of_an_earlier_run_are_reused() -> None:
     run(model=BAD, samples=1, tries=2, output=None)
     run(model=SAME, samples=1, tries=2, output=None, seed=9)
