@@ -57,7 +57,7 @@ def _sentences(decision: Decision) -> list[str]:
     final = decision.planned[-1]
     scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in comparison.rows)
     lines = [
-        f"{comparison.measure()} on {pluralise(last.problems, 'problem')}: {scores}.",
+        f"{comparison.measure()} on {pluralise(comparison.rows[0].total or 0, 'problem')}: {scores}.",
         f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, "
         f"after {last.problems * last.samples} of {final.problems * final.samples} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",

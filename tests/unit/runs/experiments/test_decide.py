@@ -305,7 +305,9 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     write_models(ids)
     write_lines("p.jsonl", [problem(name, **UNJUDGEABLE if name == "p0" else {}) for name in ids])
     write_answers("bad.jsonl", **{name: [RIGHT if name == "p0" else NO_CODE] for name in ids})
-    assert decided(BAD, SAME, max_samples=1, output="enough")[0].finding is Conclusion.UNDECIDED  # 10% are unjudged
+    decision, _ = decided(BAD, SAME, max_samples=1, output="enough")  # 10% are unjudged
+    assert decision.finding is Conclusion.UNDECIDED
+    assert "pass@1 on 9 problems: " in decision._repr_markdown_()
     assert refusal(decided, BAD, SAME, limit=8, output="few", kind=EngineError) == (
         f"no decision: 1 of 8 samples of bad {resume}"
     )
