@@ -71,7 +71,7 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
         raise ModelError(f"there is no folder {quote_path(str(folder))}; give the trainer's output folder")
     found = [path for path in folder.glob("checkpoint-*") if step_of(path) is not None and path.is_dir()]
     if not (checkpoints := sorted(found, key=lambda path: step_of(path) or 0)):
-        runs = sorted(path.parent for path in folder.glob("*/checkpoint-*"))  # ms-swift has a subfolder for each run
+        runs = sorted(path.parent for path in folder.glob("*/checkpoint-*[0-9]"))  # ms-swift has a folder per run
         advice = f"give a run's folder, such as {runs[-1]}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:
             advice = f"give the folder above it, or measure it alone with benchmark run --model {folder}"

@@ -55,6 +55,7 @@ def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
 )
 def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
     checkpoint(1)
+    stored("checkpoint-1", "out/checkpoint-1")  # results/ is no run's folder
     with pytest.raises(ModelError, match=hint):
         as_suite(Path(folder), None, {"prompts": "demo"}, print)
 
