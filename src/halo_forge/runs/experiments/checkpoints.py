@@ -98,8 +98,8 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: List
     for file in Path(latest.path).parent.glob("checkpoint-*.json"):
         if step_of(Path(file.stem)) is None or (run / file.stem).exists():
             continue
-        with suppress(ResultFileError):
-            (result,) = load_results([str(file)]).results
+        with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
+            result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
             is_of_this_run = source.parent.resolve() == run.resolve()
             has_pass_at_k = all(count.n >= k for count in (result.problems or {}).values())

@@ -107,5 +107,6 @@ def test_a_deleted_checkpoint_needs_enough_samples_for_k(k: int, names: list[str
     checkpoint(20)
     suite = as_suite(Path("out"), None, {"prompts": "demo"}, print)
     stored("checkpoint-10", "out/checkpoint-10")
+    Path("results/checkpoint-15.json").write_text('{"kind": "halo-forge comparison"}')
     latest = stored("checkpoint-20", "out/checkpoint-20", samples=5)
     assert [result.name for result in _of_deleted_checkpoints(suite, latest, k, print)] == names
