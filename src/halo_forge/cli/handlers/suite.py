@@ -35,7 +35,8 @@ def measure_folder(options: CheckpointsOptions) -> int:
     with Display(err()) as display:
         suite = as_suite(Path(options.folder), options.base, settings, display)
     if options.dry_run:
-        make_plan = partial(plan_suite, suite, fresh=options.fresh, rejudge=options.rejudge)
+        with_page = suite.with_outputs(None, options.html)
+        make_plan = partial(plan_suite, with_page, fresh=options.fresh, rejudge=options.rejudge)
         return print_plan(make_plan, as_json=options.as_json)
 
     measure = partial(measure_curve, fresh=options.fresh, rejudge=options.rejudge)
