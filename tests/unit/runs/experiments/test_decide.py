@@ -287,11 +287,14 @@ def test_a_bare_url_reuses_only_the_run_of_that_server() -> None:
         run(model=first.url, samples=1, output=None)
         run(model=second.url, samples=1, limit=1, output=None, model_name="tuned")  # may have had other weights
         _, events = decided(first.url.removesuffix("/v1"), second.url, max_samples=1)
-    assert [note for note in events.notes if "results/" in note] == ["note: the samples of results/tiny-p.json are used"]
+    assert [note for note in events.notes if "results/" in note] == [
+        "note: the samples of results/tiny-p.json are used"
+    ]
 
 
 def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
-    run(model=BAD, samples=1, output=None, model_name="bad (1)")
+    shutil.copy("bad.jsonl", "bad (1).jsonl")
+    run(model="scripted:bad (1).jsonl", samples=1, output=None)
     (found,) = earlier_runs("bad--1", spec(), load_problems("p.jsonl"))
     assert found.result == Path("results/bad--1--p.json")
 
