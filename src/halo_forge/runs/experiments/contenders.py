@@ -93,8 +93,8 @@ class SampledModel:
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
         """Resume the run. Judge its answers again if their verdicts came from other settings or judge revisions."""
         with suppress(JudgedDifferently):
-            result = self._execute(settings)
-            if not has_other_revision(result):
+            result = self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
+            if not (settings.get("rejudge") or has_other_revision(result)):
                 return result
         return self._execute(settings | {"rejudge": True})
 

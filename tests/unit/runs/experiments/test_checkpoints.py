@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.cli.commands.benchmark import CheckpointsOptions
+from halo_forge.cli.handlers.suite import measure_folder
 from halo_forge.comparison import compare
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, UserError
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
@@ -58,6 +60,15 @@ def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
     stored("checkpoint-1", "out/checkpoint-1")  # results/ is no run's folder
     with pytest.raises(ModelError, match=hint):
         as_suite(Path(folder), None, {"prompts": "demo"}, print)
+
+
+def test_the_dry_run_checks_the_place_of_the_report() -> None:
+    checkpoint(1)
+    options = CheckpointsOptions(
+        folder="out", prompts="demo", dry_run=True, html="out/checkpoint-1/trainer_state.json/r"
+    )
+    with pytest.raises(UserError, match="is a file, not a folder"):
+        measure_folder(options)
 
 
 def test_compare_follows_the_steps_and_notices_equal_weights() -> None:

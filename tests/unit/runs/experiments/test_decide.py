@@ -17,6 +17,7 @@ from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import EngineError, TooFewProblems, UserError
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
@@ -290,6 +291,15 @@ def test_a_bare_url_reuses_only_the_run_of_that_server() -> None:
     assert [note for note in events.notes if "results/" in note] == [
         "note: the samples of results/tiny-p.json are used"
     ]
+
+
+def test_rejudging_does_not_reuse_the_samples_of_other_weights(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving() as server:
+        monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "old"})
+        run(model=server.url, samples=1, output=None)
+        monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "new"})
+        _, events = decided(f"{server.url}#tiny", SAME, max_samples=1, rejudge=True)
+    assert "note: results/tiny-p.json has other weights or settings, and is not used" in events.notes
 
 
 def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
