@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.cli.commands.benchmark import CheckpointsOptions
+from halo_forge.cli.handlers.suite import measure_folder
 from halo_forge.comparison import compare
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, UserError
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
@@ -55,8 +57,18 @@ def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
 )
 def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
     checkpoint(1)
+    stored("checkpoint-1", "out/checkpoint-1")  # results/ is no run's folder
     with pytest.raises(ModelError, match=hint):
         as_suite(Path(folder), None, {"prompts": "demo"}, print)
+
+
+def test_the_dry_run_checks_the_place_of_the_report() -> None:
+    checkpoint(1)
+    options = CheckpointsOptions(
+        folder="out", prompts="demo", dry_run=True, html="out/checkpoint-1/trainer_state.json/r"
+    )
+    with pytest.raises(UserError, match="is a file, not a folder"):
+        measure_folder(options)
 
 
 def test_compare_follows_the_steps_and_notices_equal_weights() -> None:
@@ -106,5 +118,6 @@ def test_a_deleted_checkpoint_needs_enough_samples_for_k(k: int, names: list[str
     checkpoint(20)
     suite = as_suite(Path("out"), None, {"prompts": "demo"}, print)
     stored("checkpoint-10", "out/checkpoint-10")
+    Path("results/checkpoint-15.json").write_text('{"kind": "halo-forge comparison"}')
     latest = stored("checkpoint-20", "out/checkpoint-20", samples=5)
     assert [result.name for result in _of_deleted_checkpoints(suite, latest, k, print)] == names

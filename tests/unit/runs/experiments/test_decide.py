@@ -17,6 +17,7 @@ from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import EngineError, TooFewProblems, UserError
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
@@ -166,6 +167,11 @@ def test_rejudging_also_covers_the_problems_of_later_looks() -> None:
     assert [look.look.problems for look in decision.looks] == [32, 44]
 
 
+def test_the_report_of_a_decision_in_the_current_folder_is_not_hidden() -> None:
+    decided(BAD, GOOD, output=".", html="pages/")
+    assert files_in("pages") == ["report.html"]
+
+
 def test_the_later_tries_of_an_earlier_run_are_reused() -> None:
     run(model=BAD, samples=1, tries=2, output=None)
     run(model=SAME, samples=1, tries=2, output=None, seed=9)
@@ -277,6 +283,32 @@ def test_the_same_model_on_two_servers_is_named_by_their_addresses() -> None:
     assert [one.title for one in plan.runs] == [f"tiny-{address}" for address in addresses]
 
 
+def test_a_bare_url_reuses_only_the_run_of_that_server() -> None:
+    with serving() as first, serving() as second:
+        run(model=first.url, samples=1, output=None)
+        run(model=second.url, samples=1, limit=1, output=None, model_name="tuned")  # may have had other weights
+        _, events = decided(first.url.removesuffix("/v1"), second.url, max_samples=1)
+    assert [note for note in events.notes if "results/" in note] == [
+        "note: the samples of results/tiny-p.json are used"
+    ]
+
+
+def test_rejudging_does_not_reuse_the_samples_of_other_weights(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving() as server:
+        monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "old"})
+        run(model=server.url, samples=1, output=None)
+        monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "new"})
+        _, events = decided(f"{server.url}#tiny", SAME, max_samples=1, rejudge=True)
+    assert "note: results/tiny-p.json has other weights or settings, and is not used" in events.notes
+
+
+def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
+    shutil.copy("bad.jsonl", "bad (1).jsonl")
+    run(model="scripted:bad (1).jsonl", samples=1, output=None)
+    (found,) = earlier_runs("bad--1", spec(), load_problems("p.jsonl"))
+    assert found.result == Path("results/bad--1--p.json")
+
+
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     resume = "have no verdict; run the same command to resume"
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
@@ -286,7 +318,9 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     write_models(ids)
     write_lines("p.jsonl", [problem(name, **UNJUDGEABLE if name == "p0" else {}) for name in ids])
     write_answers("bad.jsonl", **{name: [RIGHT if name == "p0" else NO_CODE] for name in ids})
-    assert decided(BAD, SAME, max_samples=1, output="enough")[0].finding is Conclusion.UNDECIDED  # 10% are unjudged
+    decision, _ = decided(BAD, SAME, max_samples=1, output="enough")  # 10% are unjudged
+    assert decision.finding is Conclusion.UNDECIDED
+    assert "pass@1 on 9 problems: " in decision._repr_markdown_()
     assert refusal(decided, BAD, SAME, limit=8, output="few", kind=EngineError) == (
         f"no decision: 1 of 8 samples of bad {resume}"
     )
@@ -305,6 +339,7 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
             )
             for output in ("-", "x.json", "p.jsonl")
         ),
+        ([BAD, GOOD], {"output": ""}, "--output '': a decision leaves two results"),
         ([BAD, GOOD], {"output": "x", "html": "x/decision.json"}, "--html and --output would both write"),
         ([BAD, GOOD], {"samples": 3}, "--samples is for a single run; give --max-samples"),
         ([BAD, GOOD], {"k": 1}, "--k is for a single run; leave it out"),
