@@ -10,10 +10,10 @@ import pytest
 
 from halo_forge.comparison import Pair
 from halo_forge.comparison.build import build_comparison
-from halo_forge.comparison.statistics import clustered_mean, difference
+from halo_forge.comparison.statistics import difference
 from halo_forge.report.comparison_text import sentence
 from halo_forge.results.schema import Result
-from support.comparing import RUN, result
+from support.comparing import RUN, differing_by, result
 
 
 def random_results(rng: np.random.Generator, models: int) -> tuple[list[Result], int]:
@@ -73,7 +73,7 @@ def test_the_interval_of_a_training_run_excludes_0_only_with_a_small_p_value() -
     for _ in range(100):
         problems = int(rng.integers(3, 12))
         gaps = rng.integers(rng.choice([-1, 1]), 5, problems) / 4
-        found = clustered_mean(gaps.tolist(), [number // 2 for number in range(problems)])
+        found = difference(*differing_by(gaps.tolist()), 1, groups=[number // 2 for number in range(problems)])
         assert found.low is not None
         assert found.high is not None
         assert found.low <= found.value <= found.high

@@ -42,6 +42,11 @@ def discordant(better: int, worse: int, alike: int) -> tuple[list[tuple[int, int
     return a, b
 
 
+def differing_by(gaps: list[float]) -> tuple[list[tuple[int, int]], list[tuple[int, int]]]:
+    """The counts of a and b with 40 samples a problem, whose pass rates differ by `gaps`."""
+    return [(40, round(40 * max(gap, 0))) for gap in gaps], [(40, round(40 * max(-gap, 0))) for gap in gaps]
+
+
 def write_result(path: Path, pairs: list[tuple[int, int]], **changes: Any) -> Path:
     """A result file with these counts; keys of `changes` may have dots: ``run.limits.cpu_s``."""
     data: dict[str, Any] = {

@@ -16,11 +16,13 @@ from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 from statistics import fmean
+from typing import TypeVar
 
 from halo_forge.comparison.types import ALPHA, ROUNDING, Method
 from halo_forge.metrics import pass_at_k
 
 Counts = Sequence[tuple[int, int]]
+_Number = TypeVar("_Number", int, float)
 
 RESAMPLES = 9999
 SEED = 0  # for resampling, so that the same files give the same p-value
@@ -57,10 +59,13 @@ def difference(
     if len(a) != len(b) or not a:
         raise ValueError(f"need the same problems, at least one, got {len(a)} and {len(b)}")
     gaps = score_gaps(a, b, k)
-    if groups is not None and len(set(groups)) < len(groups):
-        return clustered_mean(gaps, groups, alpha)
-    low, high = interval(gaps, alpha)
-    return Difference(_mean(gaps), low, high, *sign_flip(a, b, k))
+    low, high = interval(gaps, alpha, groups)
+    p_value, method = sign_flip(a, b, k, groups)
+
+    has_clusters = groups is not None and len(set(groups)) < len(groups)
+    if has_clusters and low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
+        low, high = widen_interval(low, high, group_means(gaps, groups), alpha)
+    return Difference(_mean(gaps), low, high, p_value, method)
 
 
 def score_gaps(a: Counts, b: Counts, k: int) -> list[float]:
@@ -81,7 +86,12 @@ def interval(
 
     If every problem differs by the same d, t would give an interval of width 0. Instead, the interval assumes that,
     with 95% confidence, at most ``1 - .05**(1/P)`` of all problems behave differently from these P, and that their
-    differences lie between -1 and 1. A single problem has no interval. For `groups`, see `clustered_mean`.
+    differences lie between -1 and 1. A single problem has no interval.
+
+    Problems of one of the `groups` often pass or fail together, so they count as one observation. The mean over P
+    problems in G clusters has the variance ``G / (G - 1) * sum(u_g ** 2) / P ** 2``, where ``u_g`` is the sum of a
+    cluster's deviations (Cameron and Miller 2015, A Practitioner's Guide to Cluster-Robust Inference), and t has G - 1
+    degrees of freedom. With few clusters (below about 20) the interval is still somewhat too narrow.
     """
     clusters = by_group(gaps, groups)
     if (count := len(clusters)) < 2:
@@ -111,11 +121,11 @@ def widen_interval(low: float, high: float, gaps: Sequence[float], alpha: float 
     return min(low, safe_low, 0.0), max(high, safe_high, 0.0)
 
 
-def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
+def sign_flip(a: Counts, b: Counts, k: int, groups: Sequence[Hashable] | None = None) -> tuple[float, Method]:
     """Test whether two results have equal pass@k, and return the two-sided p-value and the method used.
 
     The p-value is how often random signs on the per-problem differences d give a mean at least as far from 0 as the
-    observed one.
+    observed one. The problems of one of the `groups` share their sign, so d is then the sum of their differences.
 
     It is exact if the d are whole multiples of one fraction with a manageable denominator (always so for k = 1 and
     equal n, up to some ten thousand problems). If all non-zero differences have the same size, this is McNemar's exact
@@ -124,8 +134,8 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     """
     gaps = _integer_gaps(a, b, k)
     if gaps is None:
-        return _permutation_test(score_gaps(a, b, k))
-    nonzero = [gap for gap in gaps if gap]
+        return _permutation_test(group_sums(score_gaps(a, b, k), groups))
+    nonzero = [gap for gap in group_sums(gaps, groups) if gap]
     if len({abs(gap) for gap in nonzero}) == 1:  # all have the same size, so only their signs count
         from scipy.stats import binomtest
 
@@ -133,7 +143,7 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     # The sum of +-|d| is at least as far from 0 as the observed one if the terms of one sign add up to at most this.
     limit = (sum(map(abs, nonzero)) - abs(sum(nonzero))) // 2
     if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_ADDITIONS:
-        return _permutation_test(score_gaps(a, b, k))
+        return _permutation_test(group_sums(score_gaps(a, b, k), groups))
     return _lower_tail(sorted(map(abs, nonzero)), limit), Method.EXACT
 
 
@@ -172,7 +182,7 @@ def _exact_pass_at_k(n: int, c: int, k: int) -> Fraction:
 def _permutation_test(gaps: Sequence[float]) -> tuple[float, Method]:
     """The permutation p-value of the differences `gaps`: how often random signs give a mean at least as far from 0."""
     gaps = [gap for gap in gaps if abs(gap) > ROUNDING]  # the sign of 0 does not matter
-    if len(gaps) < 2:  # both signs are equally far from 0
+    if len(gaps) < 2 or _mean(gaps) == 0:  # no choice of signs gives a mean that is nearer to 0
         return 1.0, Method.EXACT
     import numpy as np
     from scipy.stats import permutation_test
@@ -190,34 +200,17 @@ def _permutation_test(gaps: Sequence[float]) -> tuple[float, Method]:
     return float(test.pvalue), Method.EXACT if is_exact else Method.RESAMPLED
 
 
-def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: float = ALPHA) -> Difference:
-    """The mean of `gaps`, one for each problem, where the problems of one group count as one observation.
-
-    Two problems of one concept pass or fail together more often than two problems of different concepts, so an interval
-    that treats all problems as independent is too narrow. Here the mean over P problems has a standard error over G
-    clusters, ``G / (G - 1) * sum(u_g ** 2) / P ** 2`` (squared), where ``u_g`` is the sum of a cluster's deviations.
-    This is the cluster-robust variance of Cameron and Miller 2015, A Practitioner's Guide to Cluster-Robust Inference,
-    for a mean. The t distribution has G - 1 degrees of freedom, and signs are flipped by cluster. If each cluster has
-    one problem, the result is that of `difference`. The interval contains 0 if the p-value is above `alpha`.
-
-    Limits: with few clusters (below about 20) the interval is still somewhat too narrow.
-    """
-    if not gaps or len(gaps) != len(groups):
-        raise ValueError(f"need a group for each gap, at least one, got {len(gaps)} and {len(groups)}")
-    clusters = by_group(gaps, groups)
-    low, high = interval(gaps, alpha, groups)
-    p_value, method = _permutation_test(list(map(math.fsum, clusters)))
-    if low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
-        low, high = widen_interval(low, high, list(map(fmean, clusters)), alpha)
-    return Difference(_mean(gaps), low, high, p_value, method)
-
-
-def by_group(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> list[list[float]]:
+def by_group(gaps: Sequence[_Number], groups: Sequence[Hashable] | None) -> list[list[_Number]]:
     """The gaps of each group. Without `groups`, each gap is a group of its own."""
-    members: dict[Hashable, list[float]] = {}
+    members: dict[Hashable, list[_Number]] = {}
     for gap, group in zip(gaps, groups or range(len(gaps)), strict=True):
         members.setdefault(group, []).append(gap)
     return list(members.values())
+
+
+def group_sums(gaps: Sequence[_Number], groups: Sequence[Hashable] | None) -> list[_Number]:
+    """The sum of each group's gaps, whose sign the paired test flips."""
+    return [sum(members) for members in by_group(gaps, groups)]
 
 
 def group_means(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> list[float]:

@@ -6,7 +6,9 @@ import random
 
 import pytest
 
-from halo_forge.comparison.statistics import clustered_mean, difference, interval
+from halo_forge.comparison.statistics import difference, interval
+from halo_forge.comparison.types import Method
+from support.comparing import differing_by
 
 
 def counts(seed: int) -> list[tuple[int, int]]:
@@ -21,42 +23,53 @@ def gaps(a: list[tuple[int, int]], b: list[tuple[int, int]]) -> list[float]:
 @pytest.mark.parametrize("seed", range(4))
 def test_clusters_of_one_are_the_paired_test(seed: int) -> None:
     a, b = counts(seed), counts(seed + 100)
-    found, paired = clustered_mean(gaps(a, b), range(40)), difference(a, b, 1)
-    assert found.value == pytest.approx(paired.value)
-    assert (found.low, found.high) == pytest.approx((paired.low, paired.high))
-    assert found.p_value == pytest.approx(paired.p_value, abs=0.02)  # drawn here, exact there
+    assert difference(a, b, 1, groups=range(40)) == difference(a, b, 1)
+
+
+def test_the_test_of_many_clusters_is_exact() -> None:
+    """Resampling gives no p-value below 0.0002, which Holm's correction for 23 results takes above 5%."""
+    found = difference(*differing_by([1.0, 0.5] * 29 + [0.5, 0.5]), 1, groups=[number // 2 for number in range(60)])
+    assert (found.p_value, found.method) == (pytest.approx(2 / 2**30), Method.EXACT)
+
+
+@pytest.mark.parametrize("samples", [10, 10**9])
+def test_rounding_errors_do_not_break_the_ties_of_equal_scores(samples: int) -> None:
+    passed = [(3, 4), (4, 6), (3, 6), (7, 4), (6, 5), (7, 3), (5, 7)]
+    a, b = ([(samples, pair[side] * samples // 10) for pair in passed] for side in (0, 1))
+    a, b = [*a, (samples, 1), (samples, 0), (1, 0)], [*b, (samples, 0), (samples, 1), (1, 0)]
+    assert difference(a, b, 1, groups="abcdefghii").p_value == pytest.approx(1)
 
 
 def test_twice_the_same_problem_is_one_observation() -> None:
     """Each problem doubled: an interval over problems would shrink, and this one does not."""
     single = gaps(counts(1), counts(2))
     double = [gap for gap in single for _ in range(2)]
-    found = clustered_mean(double, [number // 2 for number in range(80)])
+    found = difference(*differing_by(double), 1, groups=[number // 2 for number in range(80)])
     assert (found.low, found.high) == pytest.approx(interval(single))
     assert interval(double)[0] > found.low  # type: ignore[operator]
 
 
 def test_a_cluster_whose_gaps_cancel_tells_nothing() -> None:
-    found = clustered_mean([0.5, -0.5, 0.25, -0.25], ["a", "a", "b", "b"])
+    found = difference(*differing_by([0.5, -0.5, 0.25, -0.25]), 1, groups="aabb")
     assert (found.value, found.p_value) == (0.0, 1.0)
 
 
 def test_gaps_that_are_all_alike_have_an_interval_all_the_same() -> None:
-    found = clustered_mean([0.25] * 6, range(6))
+    found = difference(*differing_by([0.25] * 6), 1, groups="aabbcc")
     assert found.low is not None
     assert found.high is not None
     assert found.low < 0.25 < found.high
 
 
 def test_one_cluster_has_no_interval() -> None:
-    found = clustered_mean([0.1, 0.2, 0.3], ["a"] * 3)
+    found = difference(*differing_by([0.1, 0.2, 0.3]), 1, groups="aaa")
     assert (found.low, found.high) == (None, None)
 
 
-@pytest.mark.parametrize(("some", "groups"), [([], []), ([0.1], []), ([0.1], [1, 2])])
-def test_refused(some: list[float], groups: list[int]) -> None:
-    with pytest.raises(ValueError, match="a group for each gap"):
-        clustered_mean(some, groups)
+@pytest.mark.parametrize(("some", "groups", "says"), [([], [], "at least one"), ([0.1], [1, 2], "is longer")])
+def test_refused(some: list[float], groups: list[int], says: str) -> None:
+    with pytest.raises(ValueError, match=says):
+        difference(*differing_by(some), 1, groups=groups)
 
 
 @pytest.mark.slow
@@ -71,8 +84,8 @@ def test_coverage_where_problems_of_a_cluster_go_together() -> None:
             for _ in range(3):
                 some.append(common + draw.gauss(0, 0.05))
                 groups.append(cluster)
-        found = clustered_mean(some, groups)
-        held += found.low <= 0 <= found.high  # type: ignore[operator]
+        low, high = interval(some, groups=groups)
+        held += low <= 0 <= high  # type: ignore[operator]
         low, high = interval(some)
         held_alone += low <= 0 <= high  # type: ignore[operator]
     assert held >= 270
@@ -81,6 +94,6 @@ def test_coverage_where_problems_of_a_cluster_go_together() -> None:
 
 @pytest.mark.parametrize(("found_gaps", "mean"), [([1.0, -1.0] + [0.0] * 18, 0.0), ([1.0, 0.0] * 10, 0.5)])
 def test_clusters_with_equal_means_have_an_interval_of_some_width(found_gaps: list[float], mean: float) -> None:
-    found = clustered_mean(found_gaps, [number // 2 for number in range(20)])
+    found = difference(*differing_by(found_gaps), 1, groups=[number // 2 for number in range(20)])
     unseen = 1 - 0.05 ** (1 / 10)  # the share of clusters that may be unlike these ten
     assert (found.low, found.high) == pytest.approx((mean - unseen * (1 + mean), mean + unseen * (1 - mean)))

@@ -12,8 +12,9 @@ from halo_forge.comparison import Requirement, Rule, interim, margin
 from halo_forge.comparison.interim import Conclusion, Evidence, Look, Question, examine, plan_looks
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.power import differing, power
-from halo_forge.comparison.statistics import clustered_mean, widen_interval
+from halo_forge.comparison.statistics import difference, widen_interval
 from halo_forge.comparison.types import Method
+from support.comparing import differing_by
 
 GAPS = [0.5, 0.25, 0.0, -0.25] * 10
 
@@ -130,7 +131,7 @@ def test_a_widened_interval_includes_the_old_one_the_safe_one_and_0() -> None:
 
 
 def test_clusters_of_unequal_size_get_the_cluster_robust_interval() -> None:
-    test = clustered_mean([0.3, 0.1, 0.2, -0.1, 0.0], "aaabc", 0.2)
+    test = difference(*differing_by([0.3, 0.1, 0.2, -0.1, 0.0]), 1, 0.2, "aaabc")
     # The mean is 0.1, and the clusters deviate from it by 0.3, -0.2 and -0.1 in total.
     half_width = stats.t.ppf(0.9, 2) * math.sqrt(3 / 2 * 0.14) / 5
     assert (test.value, test.low, test.high) == pytest.approx((0.1, 0.1 - half_width, 0.1 + half_width))
@@ -141,7 +142,7 @@ def test_clusters_of_unequal_size_get_the_cluster_robust_interval() -> None:
 def test_a_clustered_interval_is_widened_unless_the_sign_flip_test_agrees(sign: int) -> None:
     means = [sign * mean for mean in (0.5, 0.625, 0.5, 0.375)]
     gaps, groups = [mean + offset for mean in means for offset in (-0.125, 0.125)], "aabbccdd"
-    strict, lenient = clustered_mean(gaps, groups, 0.1), clustered_mean(gaps, groups, 0.125)
+    strict, lenient = (difference(*differing_by(gaps), 1, alpha, groups) for alpha in (0.1, 0.125))
     assert strict.p_value == 2 / 2**4
     assert (strict.low, strict.high) == pytest.approx(margin_interval(means, 0.1))
     assert (lenient.low, lenient.high) == pytest.approx(tuple(stats.ttest_1samp(means, 0).confidence_interval(0.875)))

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.comparison import compare
-from halo_forge.comparison.statistics import clustered_mean
+from halo_forge.comparison.statistics import sign_flip
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.raft_run import UNDECIDED
 from halo_forge.training import summary
@@ -35,8 +35,7 @@ def test_both_give_the_same_interval_and_verdict(
         assert (ours["p_value"], ours["verdict"] != UNDECIDED) == (pair.p_value, pair.distinguishable)
         assert ours["clusters"] == concepts
     if 1 < concepts < problems:
-        gaps = [(a - b) / 8 for (_, a), (_, b) in zip(after, before, strict=True)]
-        assert differences["pass_at_1"]["p_value"] == clustered_mean(gaps, list(concept_of.values())).p_value
+        assert differences["pass_at_1"]["p_value"] == sign_flip(after, before, 1, list(concept_of.values()))[0]
 
 
 def test_problems_of_one_group_count_as_one_in_a_rate_too(tmp_path: Path) -> None:
