@@ -50,7 +50,7 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
 
     Parts, copies and edited versions of a problem set stay together, so that the checks can report what differs.
 
-    If the same models ran on both sets, the sets count as separate, even if these overlap or have the same name.
+    If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
@@ -89,7 +89,9 @@ def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
     """
     set_names = [_problem_set_name(group) or "" for group in groups]
-    for names in (set_names, [_folder(group[0]) for group in groups], [stem(group[0].path) for group in groups]):
+    # If a column's results are in several folders, those are named after the models.
+    folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
+    for names in (set_names, folders, [stem(group[0].path) for group in groups]):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
     return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]

@@ -57,6 +57,11 @@ def test_columns_without_a_name_go_by_folder_then_file_then_number(paths: tuple[
     assert list(cells or ()) == [("a", column) for column in columns]
 
 
+def test_a_column_is_not_named_after_the_folder_of_a_model() -> None:
+    cells = as_grid([on("a", "t", "p", "a/x.json"), on("b", "t", "p", "b/x.json"), on("b", "t", "q", "b/y.json")])
+    assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y")]
+
+
 def measured(scale: int, source: str = "m.gguf") -> Result:
     return cell(
         "a",
