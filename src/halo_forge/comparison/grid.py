@@ -108,14 +108,16 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
+    def mixes_models(names: dict[str, str]) -> bool:  # only a result of `score` may have another name than its model
+        rows = {(names[result.path], result.model) for result in results if "sampling" in result.run}
+        return len(dict(rows)) < len(rows)
+
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
-    if tells_results_apart(models) and all("sampling" in result.run for result in results):  # none is from `score`
-        return models
     by_location = (
         {r.path: quote_path(stem(r.path)) for r in results},
         {r.path: quote_path(_folder(r)) for r in results},
     )
-    namings = [models, *(names for names in by_location if len(set(names.values())) > 1)]
+    namings = [models, *(names for names in by_location if len(set(names.values())) > 1 and not mixes_models(names))]
     disambiguated = dict(models)  # the last resort: a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)

@@ -62,6 +62,12 @@ def test_a_column_is_not_named_after_the_folder_of_a_model() -> None:
     assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y")]
 
 
+def test_runs_of_different_models_share_no_row_though_their_files_have_one_name() -> None:
+    on_x = [on("a", "x", "p", "x/1.json"), on("a", "x", "p", "x/2.json")]
+    cells = as_grid([*on_x, on("b", "y", "q", "y/1.json"), on("c", "y", "q", "y/2.json")])
+    assert [model for model, _ in cells or ()] == ["x/1.json", "x/2.json", "b", "c"]
+
+
 def measured(scale: int, source: str = "m.gguf") -> Result:
     return cell(
         "a",
