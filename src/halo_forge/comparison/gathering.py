@@ -75,8 +75,12 @@ def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) 
 
     # A copy has the same stage and the same model. A server may give all stages the same name.
     keys = [(number, result.setting("model", "source")) for number, result in zip(numbers, candidates, strict=True)]
-    own_keys, key_by_file = keys[: len(results)], dict(zip(comparable, keys[len(results) :], strict=True))
-    return {file: comparable[file] for file, key in key_by_file.items() if key[0] is not None and key not in own_keys}
+    seen, stages = keys[: len(results)], {}
+    for file, key in zip(comparable, keys[len(results) :], strict=True):
+        if key[0] is not None and key not in seen:
+            seen.append(key)
+            stages[file] = comparable[file]
+    return stages
 
 
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:

@@ -248,7 +248,7 @@ def test_a_pattern_gets_the_other_stages_on_each_of_its_benchmarks() -> None:
 
 
 def test_a_pattern_gets_no_copy_of_a_stage() -> None:
-    for name in ("sft", "cycle_1", "backup/sft", "raft/cycle_2", "decide/cycle_2"):
+    for name in ("sft", "cycle_1", "backup/sft", "raft/cycle_2", "saved/cycle_2", "decide/cycle_2"):
         looks = {"run.looks": {"role": "candidate"}} if name.startswith("decide") else {}
         write_result(Path(f"r/{name}.json"), COUNTS, **{"run.model.source": f"models/{Path(name).name}"}, **looks)
     results, _ = gather(as_pattern(["r/cycle_1.json", "r/sft.json"]))
