@@ -23,7 +23,7 @@ from halo_forge.types import Sample
 
 @dataclass(slots=True)
 class _TokenTally:
-    """Token counts of the judged samples by problem, for either prompt tokens or completion tokens."""
+    """Token counts of the judged samples and their later tries, for either prompt tokens or completion tokens."""
 
     count_of: Callable[[Sample], int | None]
     by_try: Counter[tuple[str, int]] = field(default_factory=Counter)  # by problem id and try number, from 1
@@ -59,7 +59,7 @@ def feedback_gains(result: Result, judged: Iterable[tuple[int, JudgedSample]]) -
     """Compute `Result.feedback_gain` from the judged samples of all tries (`halo_forge.results.tries.tries_of`)."""
     prompt, completion = _TokenTally(attrgetter("prompt_tokens")), _TokenTally(attrgetter("n_tokens"))
     for try_number, sample in judged:
-        if sample.verdict.score is not None:
+        if try_number > 1 or sample.verdict.score is not None:  # the rate counts a later try without a verdict too
             prompt.add(try_number, sample)
             completion.add(try_number, sample)
     return {tries: _gain(result, tries, prompt, completion) for tries in result.later_tries}

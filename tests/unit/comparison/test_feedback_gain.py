@@ -16,10 +16,12 @@ TRIES = [
     *[("a", 1, PASSED, 10), ("a", 1, FAILED, 20), ("a", 1, FAILED, 60), ("a", 2, PASSED, 30), ("a", 2, PASSED, 60)],
     *[("b", 1, PASSED, 0), ("b", 1, FAILED, 8), ("b", 2, FAILED, 6), ("b", 3, PASSED, 500)],
     ("b", 1, Outcome.JUDGE_ERROR, 1000),
+    *[("c", 1, FAILED, 10), ("c", 1, FAILED, 10), ("c", 2, PASSED, 30), ("c", 2, Outcome.JUDGE_ERROR, 50)],
 ]
 PROBLEMS = {
     "a": {"n": 3, "c": 1, "tries": {2: {"n": 2, "c": 2}}},
     "b": {"n": 2, "c": 1, "tries": {2: {"n": 1, "c": 0}, 3: {"n": 1, "c": 1}}},
+    "c": {"n": 2, "c": 0, "tries": {2: {"n": 1, "c": 1}}},
 }
 
 
@@ -47,6 +49,12 @@ def test_tokens_count_until_the_first_answer_that_passes() -> None:
     # The six orders of a's samples cost 10, 10, 30, 80, 70 and 80 tokens, and the two orders of b's cost 0 and 8.
     assert gain.tokens_asking_again.completion == pytest.approx((280 / 6 + 8 / 2) / 2)
     assert gain.tokens_asking_again.prompt == pytest.approx((6 * 5 / 3 + 6 * 3 / 2) / 2)
+
+
+def test_a_later_try_without_a_verdict_is_not_free() -> None:
+    gain = gains("c", 6)[2]
+    assert gain is not None
+    assert (gain.difference, gain.tokens_with_feedback) == (1, MeanTokens(prompt=12, completion=50))
 
 
 def test_there_is_no_gain_for_more_tries_than_a_problem_has_samples() -> None:
