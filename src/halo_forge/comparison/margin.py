@@ -52,8 +52,8 @@ def grouped_interval(gaps: Sequence[float], groups: Sequence[str] | None, alpha:
 def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = ALPHA) -> int | None:
     """The total number of problems with which a comparison of two models would be conclusive in 80% of cases.
 
-    It assumes that the true difference is the mean of `gaps`. ``None`` if no realistic number would do, because that
-    difference lies exactly at the margin.
+    That holds for each bound, so it is as low as 60% if both are near their limits. It assumes that the true difference
+    is the mean of `gaps`. ``None`` if no realistic number would do, because that difference lies right at the margin.
     """
     values, counts = _histogram(gaps)
 
