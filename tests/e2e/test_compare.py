@@ -124,6 +124,9 @@ def test_it_says_which_baseline_it_chose_and_why(halo: CommandLine) -> None:
     for name in ("cycle_1", "sft"):
         write_result(halo.directory / f"stages/{name}.json", [(1, 1), (1, 0)])
     assert "the baseline is sft (stages/sft.json), because it is the earliest stage" in compare(halo, "stages").err
+    for name, role in (("cycle_2", "baseline"), ("cycle_1", "candidate")):
+        write_result(halo.directory / f"decided/{name}.json", [(1, 1), (1, 0)], **{"run.looks": {"role": role}})
+    assert "(decided/cycle_2.json), because it was that of benchmark decide" in compare(halo, "decided").err
 
 
 def test_five_checkpoints(halo: CommandLine) -> None:

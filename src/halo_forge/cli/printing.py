@@ -68,7 +68,9 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
     first = next(result for result in results if result.name == compared.baseline)
     why = "it was named first"
     is_sorted_by_stage = compared.gate is None and is_unordered(sources)  # a folder or a glob, without --require
-    if is_sorted_by_stage and stage_numbers(results)[results.index(first)] is not None:
+    stages = stage_numbers(results)
+    earliest = min((number for number in stages if number is not None), default=None)
+    if is_sorted_by_stage and earliest is not None and stages[results.index(first)] == earliest:
         why = "it is the earliest stage of the training"
     elif os.path.isdir(sources[0]) and first.path != sources[0]:
         is_from_decide = first.setting("looks", "role") == "baseline"  # `decide` stores its settings under "looks"
