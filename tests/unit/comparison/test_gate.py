@@ -13,6 +13,7 @@ from scipy.stats import binomtest
 from halo_forge.comparison import Candidate, GateOutcome, Requirement, Rule, compare
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
+from halo_forge.report.gate_text import gate_lines
 from support.comparing import changed, discordant, result
 
 PASSED, FAILED, UNDECIDED = GateOutcome.PASSED, GateOutcome.FAILED, GateOutcome.UNDECIDED
@@ -122,6 +123,15 @@ def test_samples_are_asked_for_only_where_they_help() -> None:
     certain = [[(5, 5 * passed) for _, passed in counts] for counts in discordant(10, 10, 144)]
     assert gated(*certain).samples_needed is None
     assert gated(*certain, "better", None).more_problems is None
+
+
+def test_with_groups_it_is_their_mean_that_lies_at_the_limit() -> None:
+    base, new = result("base", [(1, 0), (1, 0), (1, 1)]), result("new", [(1, 1), (1, 1), (1, 0)])
+    groups = zip((new.problems or {}).items(), "aab", strict=True)
+    new = changed(new, problems={name: count.model_dump() | {"group": group} for (name, count), group in groups})
+    ((_, sentence),) = gate_lines(compare([base, new], require="better"))
+    assert "+33.3 pts" in sentence
+    assert "The mean of the groups' differences is right at the limit" in sentence
 
 
 def at_the_margin(rng: np.random.Generator, problems: int, rate: float, kind: str) -> tuple[np.ndarray, np.ndarray]:
