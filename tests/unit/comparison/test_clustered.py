@@ -32,12 +32,12 @@ def test_the_test_of_many_clusters_is_exact() -> None:
     assert (found.p_value, found.method) == (pytest.approx(2 / 2**30), Method.EXACT)
 
 
-@pytest.mark.parametrize("samples", [10, 10**9])
-def test_rounding_errors_do_not_break_the_ties_of_equal_scores(samples: int) -> None:
-    passed = [(3, 4), (4, 6), (3, 6), (7, 4), (6, 5), (7, 3), (5, 7)]
-    a, b = ([(samples, pair[side] * samples // 10) for pair in passed] for side in (0, 1))
-    a, b = [*a, (samples, 1), (samples, 0), (1, 0)], [*b, (samples, 0), (samples, 1), (1, 0)]
-    assert difference(a, b, 1, groups="abcdefghii").p_value == pytest.approx(1)
+@pytest.mark.parametrize(("samples", "k", "groups"), [(10, 1, "abcdefgg"), (3000, 2, None)])
+def test_rounding_errors_do_not_break_the_ties_of_equal_scores(samples: int, k: int, groups: str | None) -> None:
+    draw = random.Random(0)
+    for _ in range(20):
+        a = [(samples, draw.randint(0, samples)) for _ in range(8)]
+        assert difference(a, draw.sample(a, 8), k, groups=groups).p_value == pytest.approx(1)
 
 
 def test_twice_the_same_problem_is_one_observation() -> None:
