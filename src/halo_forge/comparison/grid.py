@@ -50,7 +50,7 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
 
     Parts, copies and edited versions of a problem set stay together, so that the checks can report what differs.
 
-    If the same models ran on both sets, the sets count as separate, even if these overlap or have the same name.
+    If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
@@ -89,7 +89,9 @@ def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
     """
     set_names = [_problem_set_name(group) or "" for group in groups]
-    for names in (set_names, [_folder(group[0]) for group in groups], [stem(group[0].path) for group in groups]):
+    # If a column's results are in several folders, those are named after the models.
+    folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
+    for names in (set_names, folders, [stem(group[0].path) for group in groups]):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
     return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]
@@ -106,14 +108,16 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
+    def mixes_models(names: dict[str, str]) -> bool:  # only a result of `score` may have another name than its model
+        rows = {(names[result.path], result.model) for result in results if "sampling" in result.run}
+        return len(dict(rows)) < len(rows)
+
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
-    if tells_results_apart(models) and all("sampling" in result.run for result in results):  # none is from `score`
-        return models
     by_location = (
         {r.path: quote_path(stem(r.path)) for r in results},
         {r.path: quote_path(_folder(r)) for r in results},
     )
-    namings = [models, *(names for names in by_location if len(set(names.values())) > 1)]
+    namings = [models, *(names for names in by_location if len(set(names.values())) > 1 and not mixes_models(names))]
     disambiguated = dict(models)  # the last resort: a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)
