@@ -58,17 +58,18 @@ def earlier_problems(
     if stored is None or stored.get("format") == FORMAT:
         return None
     if "format" in stored:  # the first format has no number, and one hash for all problems
-        return _match_each_hash(problems, **stored_hashes(stored))
+        return _match_each_hash(problems, stored)
     return _match_set_hash(files, as_object(stored.get("problems")), problems, spec)
 
 
-def _match_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: Mapping[str, str]) -> EarlierProblems:
-    """Recognise each problem by the stored hash of its prompt. For the arguments, see `problem_hashes`."""
+def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblems:
+    """Recognise each problem by the stored hash of its prompt."""
+    hashes, prompts = stored_hashes(stored)["hashes"], stored_hashes(stored)["prompts"]
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items()}
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)
-        if old_id in prompts and prompts[old_id] in map(prompt_hash, _earlier_variants(replace(problem, id=old_id))):
+        if old_id in prompts and prompts[old_id] in map(prompt_hash, _earlier_variants(problem, old_id, stored)):
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
     renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
@@ -80,11 +81,12 @@ def _match_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: M
     return EarlierProblems(migrated_hashes, renamed, are_corrected)
 
 
-def _earlier_variants(problem: Problem) -> Iterator[Problem]:
-    """Yield the problem, and each variant that an earlier version may have read from the same record.
+def _earlier_variants(problem: Problem, old_id: str, stored: JSONObject) -> Iterator[Problem]:
+    """Yield the problem, and each variant that the version of the `stored` run may have read from the same record.
 
     Only the fields that `prompt_hash` covers matter, so a variant needs no tests.
     """
+    problem = replace(problem, id=old_id)
     yield problem
     if problem.language_is_inferred:  # earlier versions took no language from the prompt or the verifier
         yield replace(problem, language=Language.CPP if problem.tests is None else Language.PYTHON)
@@ -92,9 +94,10 @@ def _earlier_variants(problem: Problem) -> Iterator[Problem]:
     # In the cells of a table, they kept carriage returns and the space after a comma.
     for prompt in dict.fromkeys((problem.prompt, problem.prompt.replace("\n", "\r\n"), f" {problem.prompt}")):
         yield replace(problem, prompt=prompt)
-        # If they overlooked the record's other columns, fields such as `stop` and `sampling` had their defaults.
-        yield Problem(problem.id, prompt, problem.language)
-        yield Problem(problem.id, prompt, Language.CPP)  # the default, if they overlooked a column `Language` too
+        for language in (problem.language, Language.CPP):  # the default, if they overlooked a column `Language`
+            bare = Problem(problem.id, prompt, language)  # if they overlooked the record's other columns
+            # Sampling settings have been read in the same way since format 3, so new ones are the user's change.
+            yield bare if stored["format"] == 2 else replace(bare, stop=problem.stop, sampling=problem.sampling)
 
 
 def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:

@@ -124,10 +124,18 @@ def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id
 def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, is_recognised: bool) -> None:
     current = replace(A, stop=("x",))
     former = former if former.tests is None else replace(former, stop=("x",))
-    stored = identity_of(problem_set(former)) | {"format": 4}
+    stored = identity_of(problem_set(former)) | {"format": 2}
     prompts = {"a": prompt_hash(current if is_recognised else former)}
     assert earlier_problems(FILES, stored, problem_set(current), spec()) == EarlierProblems(
         {"hashes": {"a": former.hash}, "prompts": prompts}, {}, are_corrected=is_recognised
+    )
+
+
+@pytest.mark.parametrize("change", [{"stop": ("x",)}, {"sampling": SamplingOverrides(temperature=0.1)}])
+def test_new_sampling_settings_of_a_problem_are_no_misreading(change: dict[str, Any]) -> None:
+    store_run(identity_of(problem_set(A)) | {"format": 5})
+    assert refusal(resumed, problem_set(replace(A, **change))) == other_run(
+        "prompt or sampling of 1 problem, such as 'a'"
     )
 
 
