@@ -65,7 +65,7 @@ def earlier_problems(
 def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblems:
     """Recognise each problem by the stored hash of its prompt."""
     hashes, prompts = stored_hashes(stored)["hashes"], stored_hashes(stored)["prompts"]
-    former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items()}
+    former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items() if old_id in prompts}
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)

@@ -139,6 +139,12 @@ def test_new_sampling_settings_of_a_problem_are_no_misreading(change: dict[str, 
     )
 
 
+def test_a_misread_problem_is_recognised_if_its_id_was_read_correctly() -> None:
+    store_run(identity_of(problem_set(replace(A, language=Language.CPP))) | {"format": 5})
+    store, _ = resumed(problem_set(A, earlier_ids={"line-1": "a"}))
+    assert list(store.waiting_keys) == [("a", 0)]
+
+
 def test_the_first_format_has_one_hash_for_all_problems() -> None:
     write_problems("abc")
     problems, unknown = load_problems("p.jsonl"), EarlierProblems(None, {}, are_corrected=False)
