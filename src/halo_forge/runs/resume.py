@@ -123,7 +123,7 @@ class Resumption:
             self.identity,
             fresh=self.starts_over,
             rejudge=self.rejudges,
-            renamed={} if self.earlier is None else self.earlier.renamed,
+            renamed=self.renamed,
             retry_refused=self.spec.retry_refused,
             continues=step_limit.ended_at_limit if raises_limit else None,
             on_verdict=on_verdict,
@@ -148,6 +148,11 @@ class Resumption:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
         scores_again = self.spec.samples_file is not None and "samples_file" in as_object(self.stored)
         return self.spec.fresh or (scores_again and self.corrects_problems)
+
+    @property
+    def renamed(self) -> Mapping[str, str]:
+        """The current id for each stored id that has changed."""
+        return {} if self.earlier is None else self.earlier.renamed
 
     @property
     def corrects_problems(self) -> bool:
@@ -178,15 +183,26 @@ class Resumption:
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
-        hashes = _binding_hashes(files, stored, requested) if self.earlier is None else self.earlier.hashes
+        hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
             changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
+            hashes = self._binding_hashes(files, hashes, requested["problems"]["hashes"])
             changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:
             raise different_run(files, [*changes, *judging_differences(stored, requested)])
+        return hashes
+
+    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Mapping[str, str]) -> Hashes:
+        """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
+        if not _problem_changes("tests", stored["hashes"], requested):  # no need to read the samples
+            return stored
+        progress, hashes = peek(files), {}
+        for kind, keys in (("hashes", progress.judged), ("prompts", progress.judged | progress.waiting)):
+            unused = requested.keys() - {self.renamed.get(problem_id, problem_id) for problem_id, _ in keys}
+            hashes[kind] = {name: value for name, value in stored[kind].items() if name not in unused}
         return hashes
 
     def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> bool:
@@ -219,18 +235,6 @@ class Resumption:
             "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
             "tools": {**earlier_tools, **requested["tools"]},
         }
-
-
-def _binding_hashes(files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
-    """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-    hashes, now = stored_hashes(stored), stored_hashes(requested)["hashes"]
-    if _problem_changes("tests", hashes["hashes"], now):  # otherwise there is no need to read the samples
-        progress = peek(files)
-        for name in now.keys() - {problem_id for problem_id, _ in progress.judged}:
-            hashes["hashes"].pop(name, None)
-        for name in now.keys() - {problem_id for problem_id, _ in progress.judged | progress.waiting}:
-            hashes["prompts"].pop(name, None)
-    return hashes
 
 
 def _is_empty(files: RunFiles) -> bool:

@@ -89,8 +89,9 @@ def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     )
 
 
-def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it() -> None:
-    store_run(identity_of(problem_set(A, B)))
+@pytest.mark.parametrize("stored_format", [5, FORMAT])
+def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it(stored_format: int) -> None:
+    store_run(identity_of(problem_set(A, B)) | {"format": stored_format})
     new_b, new_tests = replace(B, prompt="New.", tests="y"), replace(A, tests="y")
     assert resumed(problem_set(A, new_b))[0].identity == identity_of(problem_set(A, new_b))
 
