@@ -52,10 +52,10 @@ def with_earlier_model_hash(requested: JSONObject, stored: JSONObject, weights: 
 
 
 def earlier_problems(
-    files: RunFiles, stored: JSONObject | None, problems: ProblemSet, spec: RunSpec
+    files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec
 ) -> EarlierProblems | None:
     """Match `problems` with the problems of the stored run; ``None`` if there is none, or it has the current format."""
-    if stored is None or stored.get("format") == FORMAT:
+    if not stored or stored.get("format") == FORMAT:
         return None
     if "format" in stored:  # the first format has no number, and one hash for all problems
         return _match_each_hash(problems, stored)

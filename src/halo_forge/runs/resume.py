@@ -23,11 +23,12 @@ from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.files import has_content, store_errors
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
     different_run,
+    files_with_work,
     join_differences,
     read_identity,
     resumed_identity,
@@ -45,7 +46,7 @@ def started_run(files: RunFiles) -> JSONObject:
     """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
     with store_errors(files.result):
         stored = read_identity(files)
-        return {} if stored is None or _is_empty(files) else stored
+        return stored if stored and files_with_work(files) else {}
 
 
 def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
@@ -93,7 +94,7 @@ class Resumption:
 
     Attributes:
         identity: the requested identity.
-        stored: the stored identity, as read before the run is locked.
+        stored: the identity of the `started_run`, as read before the run is locked.
         earlier: the stored problems, if an earlier version stored them.
         other_differences: further differences from the stored run, which the caller has found.
     """
@@ -101,7 +102,7 @@ class Resumption:
     output: Path
     identity: JSONObject
     spec: RunSpec
-    stored: JSONObject | None
+    stored: JSONObject
     earlier: EarlierProblems | None
     other_differences: tuple[str, ...]
 
@@ -112,7 +113,7 @@ class Resumption:
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
-            stored = None if spec.fresh else read_identity(files)
+            stored = {} if spec.fresh else started_run(files)
             return cls(output, identity, spec, stored, earlier_problems(files, stored, problems, spec), changes)
 
     def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
@@ -146,7 +147,7 @@ class Resumption:
     @property
     def starts_over(self) -> bool:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
-        scores_again = self.spec.samples_file is not None and "samples_file" in as_object(self.stored)
+        scores_again = self.spec.samples_file is not None and "samples_file" in self.stored
         return self.spec.fresh or (scores_again and self.corrects_problems)
 
     @property
@@ -166,7 +167,7 @@ class Resumption:
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
-        if _is_empty(files):
+        if not files_with_work(files):
             return requested
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
@@ -235,12 +236,6 @@ class Resumption:
             "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
             "tools": {**earlier_tools, **requested["tools"]},
         }
-
-
-def _is_empty(files: RunFiles) -> bool:
-    """Whether a run ended before its first sample, for example because a server refused an option."""
-    kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
-    return not any(map(has_content, kept))
 
 
 def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:

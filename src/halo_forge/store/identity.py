@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
@@ -36,13 +37,17 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
     stored = read_identity(files)
     if stored is not None:
         return reconcile(files, stored, requested)
-    for path in (files.samples, files.generated, files.steps, files.result, files.trackers):
-        if has_content(path):
-            raise StoreError(
-                f"{path} is a file of an unknown run ({files.run.name} is missing); "
-                "keep it aside with --fresh, or choose another --output"
-            )
+    if paths := files_with_work(files):
+        raise StoreError(
+            f"{paths[0]} is a file of an unknown run ({files.run.name} is missing); "
+            "keep it aside with --fresh, or choose another --output"
+        )
     return None
+
+
+def files_with_work(files: RunFiles) -> list[Path]:
+    """The files that hold a run's work; none if it ended before its first sample, such as on a refused option."""
+    return list(filter(has_content, (files.samples, files.generated, files.steps, files.result, files.trackers)))
 
 
 def earlier_times(identity: JSONObject) -> list[Times]:

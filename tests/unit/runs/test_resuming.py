@@ -60,6 +60,12 @@ def test_a_run_without_samples_takes_any_settings() -> None:
     assert resumed(problem_set(B), other)[0].identity == identity_of(problem_set(B), **other)
 
 
+def test_a_run_without_samples_gets_no_note_on_them() -> None:
+    stored = identity_of(problem_set(A), sampling={"agent": {"max_steps": 1}}) | {"format": 5}
+    RunStore.open(FILES.result, stored).close()
+    assert resumed(problem_set(replace(A, tests="y")), agent=True, max_steps=2)[1] == []
+
+
 def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows() -> None:
     history = {"model": MODEL | {"engine_version": "1, then 2"}, "sandbox": {"tier": "strict", "also": ["confined"]}}
     stored = identity_of(problem_set(A), earlier_times=[{"generated_at": 1}], **history)
