@@ -176,9 +176,10 @@ class Resumption:
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
-        adds_problems = any(name not in hashes["hashes"] for name in requested["problems"]["hashes"])
+        adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
+        adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        if not (adds_problems or adds_samples or self.rejudges):
+        if not (adds_problems or adds_tools or adds_samples or self.rejudges):
             return resumed
         return self._extended_identity(resumed, requested, hashes, judging_differs=judging_differs)
 

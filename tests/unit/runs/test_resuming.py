@@ -70,7 +70,8 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
     history = {"model": MODEL | {"engine_version": "1, then 2"}, "sandbox": {"tier": "strict", "also": ["confined"]}}
     stored = identity_of(problem_set(A), earlier_times=[{"generated_at": 1}], **history)
     store_run(stored)
-    assert resumed(problem_set(A), {"tools": {"gcc": "12"}})[0].identity == stored
+    assert resumed(problem_set(A))[0].identity == stored
+    assert resumed(problem_set(A), {"tools": {"gcc": "12"}})[0].identity["tools"] == RUN["tools"] | {"gcc": "12"}
 
     grown = resumed(problem_set(B), {"tools": {"gcc": "12"}})[0].identity
     problems = {"name": "p", **problem_hashes(problem_set(A, B))}
