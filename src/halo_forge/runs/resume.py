@@ -40,6 +40,7 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
 
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
+REJUDGE_ADVICE = ", or judge its texts again with --rejudge, which costs no token"
 
 
 def started_run(files: RunFiles) -> JSONObject:
@@ -187,7 +188,9 @@ class Resumption:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
         hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
-            changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
+            can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
+            advice = "; if only their tests changed, --rejudge keeps the texts" if can_rejudge else ""
+            changes = [f"other problems{advice}"]
         else:
             hashes = self._binding_hashes(files, hashes, requested["problems"]["hashes"])
             changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
@@ -216,9 +219,7 @@ class Resumption:
         what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-        raise JudgedDifferently(
-            f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
-        )
+        raise JudgedDifferently(f"{what}; start over with --fresh{REJUDGE_ADVICE}")
 
     def _extended_identity(
         self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, judging_differs: bool

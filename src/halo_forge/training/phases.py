@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
+from halo_forge.errors import ChildHung, JudgedDifferently, ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
 from halo_forge.models.gpu_advice import require_training_packages
@@ -30,7 +30,7 @@ from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.learned import learned_at, record_learned
-from halo_forge.runs.resume import started_run
+from halo_forge.runs.resume import REJUDGE_ADVICE, started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
@@ -322,6 +322,8 @@ class PhaseRunner:
                 result = call_in_child("halo_forge.training.rounds:draw", (spec, rounds), self.listener, self.cancel)
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+        except JudgedDifferently as error:  # a training has no --rejudge
+            raise JudgedDifferently(str(error).removesuffix(REJUDGE_ADVICE)) from None
         if result.total_missing:
             raise PhaseFailed(f"{output} is not complete")
         if result.total_unscored and not for_training:

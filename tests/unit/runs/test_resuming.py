@@ -184,6 +184,8 @@ def test_unknown_problems_of_the_first_format_are_another_run() -> None:
     assert refusal(resumed, problem_set(A)) == other_run(
         "other problems; if only their tests changed, --rejudge keeps the texts"
     )
+    for settings in ({"rejudge": True}, {"samples_file": "s.jsonl"}):
+        assert refusal(resumed, problem_set(A), **settings) == other_run("other problems")
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
 from support.rafting import WRONG, candidate
-from support.running import Events, write_lines, write_problems
+from support.running import Events, write_answers, write_lines, write_problems
 
 PLAN = Plan(
     "m",
@@ -137,6 +137,22 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         runner(plan, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(8, 0.8), 7, output)
     given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9, "agent": False}
     assert specs == [RunSpec(model="m", prompts="train", only="ids", output=output, **given)]
+
+
+@pytest.mark.slow
+def test_a_phase_with_other_verdicts_is_not_advised_to_rejudge(tmp_path: Path) -> None:
+    prompts, answers, ids, output = (tmp_path / name for name in ("p.jsonl", "m.jsonl", "ids.txt", "x.json"))
+    write_problems("a", str(prompts))
+    write_answers(str(answers), a=["echo ok"])
+    ids.write_text("a")
+    phase: Any = (f"scripted:{answers}", str(prompts), ids, Sampling(1, 0.8), 7, output)
+    runner(PLAN, tmp_path).sample(*phase)
+
+    output.unlink()
+    identity = RunFiles.of(output).run
+    identity.write_text(json.dumps(json.loads(identity.read_text()) | {"tools": {"bash": "older"}}))
+    with pytest.raises(StoreError, match=r"tools\.bash.*start over with --fresh$"):
+        runner(PLAN, tmp_path).sample(*phase)
 
 
 def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
