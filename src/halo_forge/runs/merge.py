@@ -66,7 +66,10 @@ class _ShardResult:
                     f"{path} is not a shard of a run; merge joins results that were made with --shard I/N"
                 )
         files = RunFiles.of(Path(result.path))
-        identity = read_identity(files)
+        try:
+            identity = read_identity(files)
+        except StoreError:
+            raise ResultFileError(f"{path} has a damaged {files.run.name}; copy that file again") from None
         needed = (files.run, files.samples, files.problems)
         if identity is None or not all(file.exists() for file in needed):
             missing_file = next((file for file in needed if not file.exists()), files.run)

@@ -105,7 +105,9 @@ def read_identity(files: RunFiles) -> JSONObject | None:
     with suppress(ValueError, RecursionError):
         if isinstance(value := json.loads(raw), dict):
             return value
-    raise StoreError(f"{files.run} is damaged, or not a run's file; move it, or choose another --output")
+    raise StoreError(
+        f"{files.run} is damaged, or not a run's file; keep it aside with --fresh, or choose another --output"
+    )
 
 
 def _flatten(value: Any, name: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:

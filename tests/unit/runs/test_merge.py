@@ -231,6 +231,8 @@ def test_a_damaged_line_is_skipped_in_the_hardware_file_and_refused_in_the_probl
 
     Path("parts/1.problems.jsonl").write_text(f"{line}\n")
     assert refusal(merged) == "parts/1.json has a damaged line in 1.problems.jsonl; copy that file again"
+    Path("parts/1.run.json").write_text("{")
+    assert refusal(merged) == "parts/1.json has a damaged 1.run.json; copy that file again"
 
 
 def test_all_shards_have_the_token_limit_of_the_whole_set() -> None:
