@@ -84,10 +84,12 @@ def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list
     For example ``temperature: 0.7 there, 0.2 now``. The names of nested settings are joined by dots.
     """
     old, new = dict(_flatten(stored)), dict(_flatten(requested))
+    parents = {name[:-1] for name in old | new}
     changes = []
     for name in old | new:
         values = old.get(name, _ABSENT), new.get(name, _ABSENT)
-        if not _json_equal(*values):
+        is_filled = name in parents and (None in values or {} in values)  # its settings show the difference
+        if not is_filled and not _json_equal(*values):
             texts = ["absent" if value is _ABSENT else json.dumps(value) for value in values]
             there, now = (excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts)
             changes.append(f"{'.'.join(name)}: {there} there, {now} now")

@@ -237,6 +237,11 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
     assert files_in(output.parent) == before
 
 
+@pytest.mark.parametrize("empty", [None, {}])
+def test_a_setting_with_settings_of_its_own_is_not_called_absent(empty: object) -> None:
+    assert differences({"protocol": empty}, {"protocol": {"name": "x"}}) == ['protocol.name: absent there, "x" now']
+
+
 @pytest.mark.parametrize(
     ("there", "now", "shown"),
     [
