@@ -58,7 +58,7 @@ def stored_hashes(identity: JSONObject) -> Hashes:
 
 
 def prompt_hash(problem: Problem) -> str:
-    """The hash of the parts of a problem that affect generation: its id, prompt, language and sampling settings."""
+    """The hash of a problem's id, prompt, language and sampling settings. It lacks the `name_hint` from its tests."""
     prompt_only = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
     return replace(prompt_only, suffix=problem.suffix, stop=problem.stop, sampling=problem.sampling).hash
 
