@@ -173,7 +173,7 @@ class Resumption:
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
         hashes = self._check_same_texts(files, resumed, requested)
-        judging_differs = self._check_same_verdicts(files, resumed, requested, hashes)
+        self._check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
@@ -182,7 +182,7 @@ class Resumption:
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
         if not (adds_problems or adds_tools or adds_samples or self.rejudges):
             return resumed
-        return self._extended_identity(resumed, requested, hashes, judging_differs=judging_differs)
+        return self._extended_identity(resumed, requested, hashes)
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
@@ -210,25 +210,23 @@ class Resumption:
             hashes[kind] = {name: value for name, value in stored[kind].items() if name not in unused}
         return hashes
 
-    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> bool:
-        """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
+    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
+        """Raise `StoreError` if verdicts of other settings would be kept."""
         changes = judging_differences(stored, requested)
         changes += _problem_changes("tests", hashes["hashes"], requested["problems"]["hashes"])
         if not changes or self.rejudges:
-            return bool(changes)
+            return
         what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
         raise JudgedDifferently(f"{what}; start over with --fresh{REJUDGE_ADVICE}")
 
-    def _extended_identity(
-        self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, judging_differs: bool
-    ) -> JSONObject:
+    def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:
         """The requested identity, merged with the stored identity's record of the samples that are kept."""
         problems = requested["problems"]
         # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
         keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
-        earlier_tools = {} if judging_differs else as_object(stored.get("tools"))
+        earlier_tools = {} if self.rejudges else as_object(stored.get("tools"))
         return {
             **requested,
             **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),

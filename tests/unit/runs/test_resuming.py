@@ -78,7 +78,7 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
     assert grown == stored | {"problems": problems, "tools": RUN["tools"] | {"gcc": "12"}}
 
     store, notes = resumed(problem_set(B), {"tools": {"go": "1"}}, rejudge=True)
-    assert (list(store.identity["tools"]), store.identity["sandbox"]) == (["python", "gcc", "go"], {"tier": "strict"})
+    assert (list(store.identity["tools"]), store.identity["sandbox"]) == (["go"], {"tier": "strict"})
     assert (list(store.waiting_keys), notes) == ([("a", 0)], [])
     assert resumed(problem_set(B), {"tools": {"go": "2"}}, rejudge=True)[0].identity["tools"] == {"go": "2"}
 
