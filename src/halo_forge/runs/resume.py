@@ -132,7 +132,8 @@ class Resumption:
             reconcile=self.reconcile,
         )
         if self.corrects_problems:
-            listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
+            why = "the tests have changed, or this version reads the problems differently"
+            listener(Note(f"note: {why}, so the stored samples are judged again"))
         if raises_limit:
             rise = f"the step limit rises from {step_limit.step_limit(self.stored)} to {self.spec.max_steps}"
             listener(Note(f"{rise}: the episodes that reached it continue, and the others are kept"))

@@ -113,7 +113,8 @@ def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id
     misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")
     store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
     store, notes = resumed(problem_set(A, earlier_ids={"1": "a"}))
-    assert notes == ["note: this version reads the problems differently, so the stored samples are judged again"]
+    why = "the tests have changed, or this version reads the problems differently"
+    assert notes == [f"note: {why}, so the stored samples are judged again"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
     assert store.identity["problems"] == {"name": "p", **problem_hashes(problem_set(A, B))}
     assert store.identity["format"] == 2  # b has not been compared yet
