@@ -69,7 +69,8 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblem
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)
-        if old_id in prompts and prompts[old_id] in map(prompt_hash, _earlier_variants(problem, old_id, stored)):
+        variants = _earlier_variants(replace(problem, id=old_id), stored["format"])
+        if old_id in prompts and prompts[old_id] in map(prompt_hash, variants):
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
     renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
@@ -81,13 +82,11 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblem
     return EarlierProblems(migrated_hashes, renamed, are_corrected)
 
 
-def _earlier_variants(problem: Problem, old_id: str, stored: JSONObject) -> Iterator[Problem]:
-    """Yield the problem, and each variant that the version of the `stored` run may have read from the same record.
+def _earlier_variants(problem: Problem, stored_format: int) -> Iterator[Problem]:
+    """Yield the problem, and each variant that a version with `stored_format` may have read from the same record.
 
     Only the fields that `prompt_hash` covers matter, so a variant needs no tests.
     """
-    problem = replace(problem, id=old_id)
-    yield problem
     if problem.language_is_inferred:  # earlier versions took no language from the prompt or the verifier
         yield replace(problem, language=Language.CPP if problem.tests is None else Language.PYTHON)
 
@@ -97,7 +96,7 @@ def _earlier_variants(problem: Problem, old_id: str, stored: JSONObject) -> Iter
         for language in (problem.language, Language.CPP):  # the default, if they overlooked a column `Language`
             bare = Problem(problem.id, prompt, language)  # if they overlooked the record's other columns
             # Sampling settings have been read in the same way since format 3, so new ones are the user's change.
-            yield bare if stored["format"] == 2 else replace(bare, stop=problem.stop, sampling=problem.sampling)
+            yield bare if stored_format == 2 else replace(bare, stop=problem.stop, sampling=problem.sampling)
 
 
 def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
@@ -106,7 +105,7 @@ def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: Proble
     count = stored.get("count")
     if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):
         return no_match
-    candidates = [problems, problems.limited(count)]
+    candidates = [problems.limited(count)]
     with contextlib.suppress(UserError):  # the file has changed since then
         candidates.append(load_problems(spec.prompts, count))  # the current selection may differ from the stored one
     candidates = [candidate for candidate in candidates if len(candidate.problems) == count]
