@@ -23,11 +23,12 @@ from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.files import has_content, store_errors
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
     different_run,
+    files_with_work,
     join_differences,
     read_identity,
     resumed_identity,
@@ -39,13 +40,14 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
 
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
+REJUDGE_ADVICE = ", or judge its texts again with --rejudge, which costs no token"
 
 
 def started_run(files: RunFiles) -> JSONObject:
     """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
     with store_errors(files.result):
         stored = read_identity(files)
-        return {} if stored is None or _is_empty(files) else stored
+        return stored if stored and files_with_work(files) else {}
 
 
 def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
@@ -93,7 +95,7 @@ class Resumption:
 
     Attributes:
         identity: the requested identity.
-        stored: the stored identity, as read before the run is locked.
+        stored: the identity of the `started_run`, as read before the run is locked.
         earlier: the stored problems, if an earlier version stored them.
         other_differences: further differences from the stored run, which the caller has found.
     """
@@ -101,7 +103,7 @@ class Resumption:
     output: Path
     identity: JSONObject
     spec: RunSpec
-    stored: JSONObject | None
+    stored: JSONObject
     earlier: EarlierProblems | None
     other_differences: tuple[str, ...]
 
@@ -112,7 +114,7 @@ class Resumption:
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
-            stored = None if spec.fresh else read_identity(files)
+            stored = {} if spec.fresh else started_run(files)
             return cls(output, identity, spec, stored, earlier_problems(files, stored, problems, spec), changes)
 
     def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
@@ -123,14 +125,15 @@ class Resumption:
             self.identity,
             fresh=self.starts_over,
             rejudge=self.rejudges,
-            renamed={} if self.earlier is None else self.earlier.renamed,
+            renamed=self.renamed,
             retry_refused=self.spec.retry_refused,
             continues=step_limit.ended_at_limit if raises_limit else None,
             on_verdict=on_verdict,
             reconcile=self.reconcile,
         )
         if self.corrects_problems:
-            listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
+            why = "the tests have changed, or this version reads the problems differently"
+            listener(Note(f"note: {why}, so the stored samples are judged again"))
         if raises_limit:
             rise = f"the step limit rises from {step_limit.step_limit(self.stored)} to {self.spec.max_steps}"
             listener(Note(f"{rise}: the episodes that reached it continue, and the others are kept"))
@@ -146,8 +149,13 @@ class Resumption:
     @property
     def starts_over(self) -> bool:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
-        scores_again = self.spec.samples_file is not None and "samples_file" in as_object(self.stored)
+        scores_again = self.spec.samples_file is not None and "samples_file" in self.stored
         return self.spec.fresh or (scores_again and self.corrects_problems)
+
+    @property
+    def renamed(self) -> Mapping[str, str]:
+        """The current id for each stored id that has changed."""
+        return {} if self.earlier is None else self.earlier.renamed
 
     @property
     def corrects_problems(self) -> bool:
@@ -161,27 +169,31 @@ class Resumption:
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
-        if _is_empty(files):
+        if not files_with_work(files):
             return requested
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
         hashes = self._check_same_texts(files, resumed, requested)
-        judging_differs = self._check_same_verdicts(files, resumed, requested, hashes)
+        self._check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
-        adds_problems = any(name not in hashes["hashes"] for name in requested["problems"]["hashes"])
+        adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
+        adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        if not (adds_problems or adds_samples or self.rejudges):
+        if not (adds_problems or adds_tools or adds_samples or self.rejudges):
             return resumed
-        return self._extended_identity(resumed, requested, hashes, judging_differs=judging_differs)
+        return self._extended_identity(resumed, requested, hashes)
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
-        hashes = _binding_hashes(files, stored, requested) if self.earlier is None else self.earlier.hashes
+        hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
-            changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
+            can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
+            advice = "; if only their tests changed, --rejudge keeps the texts" if can_rejudge else ""
+            changes = [f"other problems{advice}"]
         else:
+            hashes = self._binding_hashes(files, hashes, requested["problems"]["hashes"])
             changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
@@ -189,27 +201,33 @@ class Resumption:
             raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes
 
-    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> bool:
-        """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
+    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Mapping[str, str]) -> Hashes:
+        """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
+        if not _problem_changes("tests", stored["hashes"], requested):  # no need to read the samples
+            return stored
+        progress, hashes = peek(files), {}
+        for kind, keys in (("hashes", progress.judged), ("prompts", progress.judged | progress.waiting)):
+            unused = requested.keys() - {self.renamed.get(problem_id, problem_id) for problem_id, _ in keys}
+            hashes[kind] = {name: value for name, value in stored[kind].items() if name not in unused}
+        return hashes
+
+    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
+        """Raise `StoreError` if verdicts of other settings would be kept."""
         changes = judging_differences(stored, requested)
         changes += _problem_changes("tests", hashes["hashes"], requested["problems"]["hashes"])
         if not changes or self.rejudges:
-            return bool(changes)
+            return
         what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-        raise JudgedDifferently(
-            f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
-        )
+        raise JudgedDifferently(f"{what}; start over with --fresh{REJUDGE_ADVICE}")
 
-    def _extended_identity(
-        self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, judging_differs: bool
-    ) -> JSONObject:
+    def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:
         """The requested identity, merged with the stored identity's record of the samples that are kept."""
         problems = requested["problems"]
         # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
         keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
-        earlier_tools = {} if judging_differs else as_object(stored.get("tools"))
+        earlier_tools = {} if self.rejudges else as_object(stored.get("tools"))
         return {
             **requested,
             **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
@@ -219,24 +237,6 @@ class Resumption:
             "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
             "tools": {**earlier_tools, **requested["tools"]},
         }
-
-
-def _binding_hashes(files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
-    """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-    hashes, now = stored_hashes(stored), stored_hashes(requested)["hashes"]
-    if _problem_changes("tests", hashes["hashes"], now):  # otherwise there is no need to read the samples
-        progress = peek(files)
-        for name in now.keys() - {problem_id for problem_id, _ in progress.judged}:
-            hashes["hashes"].pop(name, None)
-        for name in now.keys() - {problem_id for problem_id, _ in progress.judged | progress.waiting}:
-            hashes["prompts"].pop(name, None)
-    return hashes
-
-
-def _is_empty(files: RunFiles) -> bool:
-    """Whether a run ended before its first sample, for example because a server refused an option."""
-    kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
-    return not any(map(has_content, kept))
 
 
 def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
@@ -36,13 +37,17 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
     stored = read_identity(files)
     if stored is not None:
         return reconcile(files, stored, requested)
-    for path in (files.samples, files.generated, files.steps, files.result, files.trackers):
-        if has_content(path):
-            raise StoreError(
-                f"{path} is a file of an unknown run ({files.run.name} is missing); "
-                "keep it aside with --fresh, or choose another --output"
-            )
+    if paths := files_with_work(files):
+        raise StoreError(
+            f"{paths[0]} is a file of an unknown run ({files.run.name} is missing); "
+            "keep it aside with --fresh, or choose another --output"
+        )
     return None
+
+
+def files_with_work(files: RunFiles) -> list[Path]:
+    """The files that hold a run's work; none if it ended before its first sample, such as on a refused option."""
+    return list(filter(has_content, (files.samples, files.generated, files.steps, files.result, files.trackers)))
 
 
 def earlier_times(identity: JSONObject) -> list[Times]:
@@ -79,10 +84,12 @@ def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list
     For example ``temperature: 0.7 there, 0.2 now``. The names of nested settings are joined by dots.
     """
     old, new = dict(_flatten(stored)), dict(_flatten(requested))
+    parents = {name[:-1] for name in old | new}
     changes = []
     for name in old | new:
         values = old.get(name, _ABSENT), new.get(name, _ABSENT)
-        if not _json_equal(*values):
+        is_filled = name in parents and (None in values or {} in values)  # its settings show the difference
+        if not is_filled and not _json_equal(*values):
             texts = ["absent" if value is _ABSENT else json.dumps(value) for value in values]
             there, now = (excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts)
             changes.append(f"{'.'.join(name)}: {there} there, {now} now")
@@ -100,7 +107,9 @@ def read_identity(files: RunFiles) -> JSONObject | None:
     with suppress(ValueError, RecursionError):
         if isinstance(value := json.loads(raw), dict):
             return value
-    raise StoreError(f"{files.run} is damaged, or not a run's file; move it, or choose another --output")
+    raise StoreError(
+        f"{files.run} is damaged, or not a run's file; keep it aside with --fresh, or choose another --output"
+    )
 
 
 def _flatten(value: Any, name: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:

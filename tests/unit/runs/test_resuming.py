@@ -60,18 +60,25 @@ def test_a_run_without_samples_takes_any_settings() -> None:
     assert resumed(problem_set(B), other)[0].identity == identity_of(problem_set(B), **other)
 
 
+def test_a_run_without_samples_gets_no_note_on_them() -> None:
+    stored = identity_of(problem_set(A), sampling={"agent": {"max_steps": 1}}) | {"format": 5}
+    RunStore.open(FILES.result, stored).close()
+    assert resumed(problem_set(replace(A, tests="y")), agent=True, max_steps=2)[1] == []
+
+
 def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows() -> None:
     history = {"model": MODEL | {"engine_version": "1, then 2"}, "sandbox": {"tier": "strict", "also": ["confined"]}}
     stored = identity_of(problem_set(A), earlier_times=[{"generated_at": 1}], **history)
     store_run(stored)
-    assert resumed(problem_set(A), {"tools": {"gcc": "12"}})[0].identity == stored
+    assert resumed(problem_set(A))[0].identity == stored
+    assert resumed(problem_set(A), {"tools": {"gcc": "12"}})[0].identity["tools"] == RUN["tools"] | {"gcc": "12"}
 
     grown = resumed(problem_set(B), {"tools": {"gcc": "12"}})[0].identity
     problems = {"name": "p", **problem_hashes(problem_set(A, B))}
     assert grown == stored | {"problems": problems, "tools": RUN["tools"] | {"gcc": "12"}}
 
     store, notes = resumed(problem_set(B), {"tools": {"go": "1"}}, rejudge=True)
-    assert (list(store.identity["tools"]), store.identity["sandbox"]) == (["python", "gcc", "go"], {"tier": "strict"})
+    assert (list(store.identity["tools"]), store.identity["sandbox"]) == (["go"], {"tier": "strict"})
     assert (list(store.waiting_keys), notes) == ([("a", 0)], [])
     assert resumed(problem_set(B), {"tools": {"go": "2"}}, rejudge=True)[0].identity["tools"] == {"go": "2"}
 
@@ -89,8 +96,9 @@ def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     )
 
 
-def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it() -> None:
-    store_run(identity_of(problem_set(A, B)))
+@pytest.mark.parametrize("stored_format", [5, FORMAT])
+def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it(stored_format: int) -> None:
+    store_run(identity_of(problem_set(A, B)) | {"format": stored_format})
     new_b, new_tests = replace(B, prompt="New.", tests="y"), replace(A, tests="y")
     assert resumed(problem_set(A, new_b))[0].identity == identity_of(problem_set(A, new_b))
 
@@ -105,7 +113,8 @@ def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id
     misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")
     store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
     store, notes = resumed(problem_set(A, earlier_ids={"1": "a"}))
-    assert notes == ["note: this version reads the problems differently, so the stored samples are judged again"]
+    why = "the tests have changed, or this version reads the problems differently"
+    assert notes == [f"note: {why}, so the stored samples are judged again"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
     assert store.identity["problems"] == {"name": "p", **problem_hashes(problem_set(A, B))}
     assert store.identity["format"] == 2  # b has not been compared yet
@@ -124,11 +133,25 @@ def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id
 def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, is_recognised: bool) -> None:
     current = replace(A, stop=("x",))
     former = former if former.tests is None else replace(former, stop=("x",))
-    stored = identity_of(problem_set(former)) | {"format": 4}
+    stored = identity_of(problem_set(former)) | {"format": 2}
     prompts = {"a": prompt_hash(current if is_recognised else former)}
     assert earlier_problems(FILES, stored, problem_set(current), spec()) == EarlierProblems(
         {"hashes": {"a": former.hash}, "prompts": prompts}, {}, are_corrected=is_recognised
     )
+
+
+@pytest.mark.parametrize("change", [{"stop": ("x",)}, {"sampling": SamplingOverrides(temperature=0.1)}])
+def test_new_sampling_settings_of_a_problem_are_no_misreading(change: dict[str, Any]) -> None:
+    store_run(identity_of(problem_set(A)) | {"format": 5})
+    assert refusal(resumed, problem_set(replace(A, **change))) == other_run(
+        "prompt or sampling of 1 problem, such as 'a'"
+    )
+
+
+def test_a_misread_problem_is_recognised_if_its_id_was_read_correctly() -> None:
+    store_run(identity_of(problem_set(replace(A, language=Language.CPP))) | {"format": 5})
+    store, _ = resumed(problem_set(A, earlier_ids={"line-1": "a"}))
+    assert list(store.waiting_keys) == [("a", 0)]
 
 
 def test_the_first_format_has_one_hash_for_all_problems() -> None:
@@ -162,6 +185,8 @@ def test_unknown_problems_of_the_first_format_are_another_run() -> None:
     assert refusal(resumed, problem_set(A)) == other_run(
         "other problems; if only their tests changed, --rejudge keeps the texts"
     )
+    for settings in ({"rejudge": True}, {"samples_file": "s.jsonl"}):
+        assert refusal(resumed, problem_set(A), **settings) == other_run("other problems")
 
 
 @pytest.mark.parametrize(

@@ -237,6 +237,11 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
     assert files_in(output.parent) == before
 
 
+@pytest.mark.parametrize("empty", [None, {}])
+def test_a_setting_with_settings_of_its_own_is_not_called_absent(empty: object) -> None:
+    assert differences({"protocol": empty}, {"protocol": {"name": "x"}}) == ['protocol.name: absent there, "x" now']
+
+
 @pytest.mark.parametrize(
     ("there", "now", "shown"),
     [
@@ -312,7 +317,7 @@ def test_measurements_are_kept_only_with_the_texts_that_they_measured(output: Pa
 @pytest.mark.parametrize("content", ["{", "[]", "\0\0\0", "[" * 100_000])
 def test_a_damaged_identity_is_refused(output: Path, content: str) -> None:
     (output.parent / "x.run.json").write_text(content)
-    with pytest.raises(StoreError, match=r"damaged.*move it"):
+    with pytest.raises(StoreError, match=r"damaged.*--fresh"):
         RunStore.open(output, IDENTITY)
     RunStore.open(output, IDENTITY, fresh=True).close()
     assert (output.parent / "x.run.json.old-1").read_text() == content
