@@ -90,10 +90,9 @@ class Pipeline:
         for thread in threads:
             while thread.is_alive():  # join() without a timeout would block signals
                 thread.join(_POLL_S)
-        if (error := self._error or self._engine_error) is not None:
+        stop = Cancelled("stopped") if self.cancel.is_set() else None
+        if (error := self._error or stop or self._engine_error) is not None:
             raise error
-        if self.cancel.is_set():
-            raise Cancelled("stopped")
 
     def _stopped(self) -> bool:
         return self._error is not None or self.cancel.is_set()

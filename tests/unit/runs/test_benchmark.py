@@ -118,6 +118,17 @@ def test_what_was_generated_is_judged_when_the_engine_fails(store: RunStore) -> 
     assert len(store.judged_keys) == 6
 
 
+def test_a_failure_of_the_engine_does_not_hide_a_stop(store: RunStore) -> None:
+    cancel = threading.Event()
+
+    def generate() -> Iterator[Sample]:
+        cancel.set()
+        raise EngineError("the server is gone")
+
+    with pytest.raises(Cancelled):
+        Pipeline(Judge(), BY_ID, store, Silent(), 1, cancel).run((), generate)
+
+
 def test_a_failure_of_the_engine_does_not_hide_a_later_one_of_judging(store: RunStore) -> None:
     engine_threads: queue.SimpleQueue[threading.Thread] = queue.SimpleQueue()
 
