@@ -35,6 +35,7 @@ from halo_forge.types.events import Listener, Note, ignore
 
 PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
 _STOPPED_IN_LATER_TRY = f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"
+_BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
@@ -89,6 +90,9 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 with _noting_a_stop(listener, lambda: _STOPPED_IN_LATER_TRY):
                     failure = source.try_again(store, judging)
+            if judging.sandbox.was_busy:
+                listener(Note(_BUSY_MACHINE))
+
             problems = judging.problems
             if isinstance(source, FromModel):
                 problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store, problems)))

@@ -271,8 +271,4 @@ def judge_all(
             pipeline.run(work.backlog, work.generate)
     except EngineError as error:
         return str(error)
-    finally:
-        if judging.sandbox.was_busy:
-            waited = "programs waited most of their time for a CPU, which changes no verdict"
-            listener(Note(f"the machine was busy: {waited}"))
     return None

@@ -10,7 +10,8 @@ import pytest
 
 from halo_forge.errors import Cancelled, EngineError
 from halo_forge.runs.execute import execute
-from halo_forge.types.events import Event, Progress, Waiting
+from halo_forge.sandbox.registry import FairSandbox
+from halo_forge.types.events import Event, Note, Progress, Waiting
 from support.running import (
     NO_CODE,
     RESUME,
@@ -68,6 +69,13 @@ def test_only_failures_get_another_try_and_see_the_tries_before() -> None:
     again, events = run(model=model, samples=1, tries=4)
     assert (again.pass_after_tries, chats) == (result.pass_after_tries, {})
     assert [note.partition(":")[0] for note in events.notes] == ["nothing is generated"]
+
+
+def test_a_busy_machine_is_mentioned_once_for_all_tries(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(FairSandbox, "was_busy", True)
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    _, events = run(tries=3)
+    assert sum(note.text.startswith("the machine was busy") for note in events.of(Note)) == 1
 
 
 def test_tries_can_be_added_to_a_finished_run() -> None:
