@@ -177,6 +177,6 @@ def _describe_kept_work(store: RunStore) -> str:
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
     if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
-        kept = f"{unrequested_count} more of this run are kept, and count when they are asked for again"
-        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))
+        kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
+        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}, and will count when asked for again"))
     return not unrequested_count

@@ -126,8 +126,8 @@ def test_a_run_grows_by_problems_and_samples_and_a_part_of_it_can_be_asked_for()
     assert (part.timing.generation_time, part.hardware) == (None, None)  # the times would include the other samples
     kept, nothing_generated, engine = events.notes
     assert kept == (
-        "note: these numbers are of the samples asked for; 2 more of this run are kept, and count when they are "
-        "asked for again"
+        "note: these numbers are of the samples asked for; 2 more of this run are kept, and will count when asked for "
+        "again"
     )
     assert nothing_generated.startswith("nothing is generated: the stored run of 2")
     assert nothing_generated.endswith(" has 2 samples already; to ask the model again, add --fresh")
@@ -181,6 +181,11 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
     facts = tuple(map(ProblemFacts.of, load_problems("p.jsonl").problems))
     assert pending == PendingResult(result.run, facts, 4, (2,), ("pass^2",), Prices(1, 2))
     assert not Path("r.pending.jsonl").exists()
+
+
+def test_a_single_sample_that_is_not_asked_for_is_named_in_the_singular() -> None:
+    run(limit=1)
+    assert "; 1 more of this run is kept, " in run(limit=1, samples=1)[1].notes[0]
 
 
 def test_samples_without_a_verdict_are_counted_apart_with_their_reason(monkeypatch: pytest.MonkeyPatch) -> None:
