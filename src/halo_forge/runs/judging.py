@@ -226,9 +226,9 @@ def adapt_to_verifier(problems: ProblemSet, verifier_name: str, listener: Listen
     has_no_tests = all(problem.test_style is TestStyle.COMPILE for problem in problems.problems)
     if has_no_tests or not compiles_only(verifier_name):
         return problems
-    listener(Note(f"note: {verifier_name} compiles for another system, so no test is run: what compiles passes"))
     if name := next((p.id for p in problems.problems if p.test_style is TestStyle.PROGRAM), None):
         raise UserError(f"problem '{name}' is a function for its tests, which {verifier_name} can't run; leave it out")
+    listener(Note(f"note: {verifier_name} compiles for another system, so no test is run: what compiles passes"))
     without_tests = (
         replace(problem, cases=(), tests=None, entry_point=None, checker=None, interactor=None)
         for problem in problems.problems

@@ -67,3 +67,4 @@ def test_a_cross_compiler_judges_problems_without_their_tests() -> None:
     assert refusal(
         adapt_to_verifier, replace(BOTH, problems=(A, replace(B, tests="int main() {}"))), "mingw", events
     ) == ("problem 'b' is a function for its tests, which mingw can't run; leave it out")
+    assert len(events) == 1  # a refusal does not announce that what compiles passes
