@@ -25,9 +25,9 @@ from weakref import WeakValueDictionary
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError
 from halo_forge.models.base import GenerationRequest, Sampler
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
-from halo_forge.types import FinishReason, Outcome, Problem, Sample, Turn, Verdict
+from halo_forge.types import Outcome, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
-from halo_forge.verifiers.verdict import judge
+from halo_forge.verifiers.verdict import judge, why_unanswered
 
 _log = logging.getLogger(__name__)
 
@@ -165,8 +165,8 @@ class Pipeline:
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
-        if sample.finish_reason is FinishReason.ERROR:
-            return None  # a failed request must not share the verdict of a really empty answer
+        if why_unanswered(problem, sample) is not None:
+            return None  # it must not share the verdict of a real answer with the same text
         try:
             return None if self.digest is None else self.digest(problem, sample)
         except Exception:  # a bug in halo-forge; judging the sample will hit it too, and report it

@@ -27,10 +27,8 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
     try:
         if problem.fault is not None:  # the problem itself is broken
             raise JudgeError(problem.fault)
-        if sample.finish_reason is FinishReason.ERROR:
-            raise JudgeError(sample.error or "the server gave no answer")
-        if problem.is_long_context and _prompt_did_not_fit(sample):
-            raise JudgeError(f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context")
+        if (reason := why_unanswered(problem, sample)) is not None:
+            raise JudgeError(reason)
 
         problem, sample = with_gap_filled(problem, sample)  # affects only fill-in-the-middle problems
         problem = _without_windows_line_ends(problem)
@@ -57,9 +55,15 @@ def _without_windows_line_ends(problem: Problem) -> Problem:
     )
 
 
-def _prompt_did_not_fit(sample: Sample) -> bool:
-    """Whether the prompt was rejected or truncated by a server that had not reported its context length."""
-    return sample.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (sample.anomalies or ())
+def why_unanswered(problem: Problem, sample: Sample) -> str | None:
+    """Why the sample is not the model's answer to the problem, whatever its text; ``None`` if it is."""
+    if sample.finish_reason is FinishReason.ERROR:
+        return sample.error or "the server gave no answer"
+    # A server that had not reported its context length may reject or truncate the prompt.
+    did_not_fit = sample.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (sample.anomalies or ())
+    if problem.is_long_context and did_not_fit:
+        return f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
+    return None
 
 
 def _with_left_out_files(sample: Sample, verdict: Verdict) -> Verdict:

@@ -14,7 +14,7 @@ from halo_forge.answers.extract import program_digest
 from halo_forge.errors import JudgeError
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
-from halo_forge.types import CustomTest, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types import Anomaly, CustomTest, Language, Outcome, Problem, Sample, SampleForm, Verdict
 
 PROBLEMS = {name: Problem(name, "say it", Language.PYTHON, entry_point="f") for name in ("p", "q")}
 CODE = "def f():\n    return 1"
@@ -82,6 +82,14 @@ def test_what_is_not_the_same_program_is_judged(output: Path) -> None:
         Sample("p", 2, CODE + " "), Sample("p", 3, CODE + "\n# so"), Sample("p", 4, ""), Sample("p", 5, ""),
     )  # fmt: skip
     assert len(judge.seen) == 7
+
+
+def test_an_answer_to_a_truncated_prompt_takes_no_earlier_verdict(
+    output: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(PROBLEMS, "p", replace(PROBLEMS["p"], prompt_tokens=8000))
+    found = run(output, Judge(), Sample("p", 0, CODE), Sample("p", 1, CODE, anomalies=(Anomaly.PROMPT_CUT,)))
+    assert [one.verdict.outcome for one in found] == [Outcome.ACCEPTED, Outcome.JUDGE_ERROR]
 
 
 def test_a_judge_error_is_nobody_elses(output: Path) -> None:
