@@ -26,8 +26,8 @@ from halo_forge._util.text_fields import Label
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
 from halo_forge.types.display import render
 from halo_forge.types.episode import Ending
+from halo_forge.types.verdict import MAX_TRIES
 
-MAX_TRIES = 20
 PROMPT_NAMES_STEP_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000

@@ -17,13 +17,14 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
-from halo_forge.results.schema import MAX_TRIES, LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
+from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.summary import Totals
 from halo_forge.results.symptoms import Symptoms
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices
 from halo_forge.types.plan import total
+from halo_forge.types.verdict import MAX_TRIES
 
 _MAX_DENOMINATOR = 10**6  # limits the denominator of estimated pass counts, so that the scaled-up counts stay small
 

@@ -25,7 +25,6 @@ from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
-from halo_forge.results.schema import MAX_TRIES
 from halo_forge.runs.fields import (
     SCRIPTED,
     PathName,
@@ -46,6 +45,7 @@ from halo_forge.runs.fields import (
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
 from halo_forge.types import Feedback, LimitOverrides, Limits, Prices, Problem, PromptStyle
+from halo_forge.types.verdict import MAX_TRIES
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSettings
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 

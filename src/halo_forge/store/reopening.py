@@ -1,19 +1,22 @@
 """Removes samples from a run so that they are generated again: refused ones, and episodes at a raised step limit.
 
-An episode keeps its steps, and continues with its next request. Its steps are stored before its sample is removed, and
-a later try is removed before the try that it continues. So nothing is lost if the process is killed in between.
+An episode keeps its steps, and continues with its next request. Its steps are stored before its sample is removed, so
+nothing is lost if the process is killed in between.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from itertools import pairwise
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import GeneratedSample, PhaseSpans, decode_generated, decode_lines, intact_lines
+from halo_forge.store.resume import peek
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey
+from halo_forge.types.verdict import MAX_TRIES
 
 SampleFilter = Callable[[Sample], bool]
 
@@ -40,20 +43,20 @@ def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> 
             if sample.episode is not None and sample.key not in keys:
                 log.restore(sample.key, identity["problems"]["hashes"][sample.problem_id], sample.episode.steps)
             keys.add(sample.key)
-    for feedback in Feedback:
-        _remove_from_tries(files, feedback, number=2, removed_before=keys, is_selected=is_selected)
+    for try_files in files.of_all_tries():
+        _remove(try_files, {stored.sample.key for stored in stored_samples(try_files, is_selected)})
     _remove(files, keys)
+    remove_orphaned_tries(files)
     return spans
 
 
-def _remove_from_tries(
-    files: RunFiles, feedback: Feedback, number: int, removed_before: set[SampleKey], is_selected: SampleFilter
-) -> None:
-    try_files = files.of_try(feedback, number)
-    if try_files.run.exists():
-        keys = removed_before | {stored.sample.key for stored in stored_samples(try_files, is_selected)}
-        _remove_from_tries(files, feedback, number + 1, keys, is_selected)
-        _remove(try_files, keys)
+def remove_orphaned_tries(files: RunFiles) -> None:
+    """Remove each try of a locked run whose previous try is gone, since it would not continue the new answer."""
+    for feedback in Feedback:
+        for previous, later in pairwise([files, *(files.of_try(feedback, n) for n in range(2, MAX_TRIES + 1))]):
+            if later.run.exists():
+                before, after = peek(previous), peek(later)
+                _remove(later, set((after.judged | after.waiting) - (before.judged | before.waiting)))
 
 
 def _remove(files: RunFiles, keys: set[SampleKey]) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+MAX_TRIES = 20
+
 from halo_forge.errors import last_line
 from halo_forge.types.sample import SampleForm
 

@@ -115,6 +115,21 @@ def test_a_later_try_resumes_after_a_failure_of_the_model() -> None:
     assert (result.total_missing, events.counts(2)) == (0, [(2, 1, 1), (2, 2, 2)])
 
 
+@pytest.mark.parametrize(("file", "answers"), [("r.samples.jsonl", 3), ("r.tries/errors-2.samples.jsonl", 2)])
+def test_the_tries_after_a_damaged_one_are_asked_again_with_it(file: str, answers: int) -> None:
+    asked = []
+
+    def model(messages: list[dict[str, str]]) -> str:
+        asked.append(messages[0]["content"])
+        return NO_CODE
+
+    run(model=model, samples=1, tries=3)
+    write_lines(file, [line if line["problem_id"] == "a" else {} for line in read_lines(file)])
+    asked.clear()
+    result, _ = run(model=model, samples=1, tries=3)
+    assert (["Say ok, b." in prompt for prompt in asked], result.later_tries[3].samples) == ([True] * answers, 2)
+
+
 def test_a_stop_in_a_later_try_keeps_the_first_and_the_model_is_loaded_again(monkeypatch: pytest.MonkeyPatch) -> None:
     engine, cancel, events = FakeEngine().install(monkeypatch), threading.Event(), Events()
 
