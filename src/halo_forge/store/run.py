@@ -60,7 +60,7 @@ class RunStore:
         session: number of this session: one above the highest session that left a sample.
         judged_keys, waiting_keys: the judged and the waiting samples. These are the store's own sets: do not keep or
             change them.
-        endings: how the episodes of earlier sessions ended.
+        endings: how the stored episodes ended.
         has_written_problems: whether this session has called `write_problems`.
     """
 
@@ -194,6 +194,8 @@ class RunStore:
             self._generated.append(line)
             if sample.error is not None:
                 self._unanswered.add(sample.key)
+            if sample.episode is not None and sample.episode.ending is not None:
+                self.endings[sample.key] = sample.episode.ending
             self.waiting_keys.add(sample.key)
 
     def add_judged(self, sample: Sample, verdict: Verdict, times: Times) -> None:

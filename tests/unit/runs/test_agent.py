@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT, 
 from halo_forge.models.base import Capabilities
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import episodes, step_limit
+from halo_forge.runs.execute import execute
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.program import installation
@@ -27,6 +29,12 @@ from support.running import Events, FakeEngine, other_run, passes, plan, read_js
 
 pytestmark = pytest.mark.usefixtures("folder")
 OWN_LOOP = AgentSettings(AgentFormat.TOOLS, 100, "halo-forge 1")
+
+
+def test_progress_counts_the_endings_of_earlier_rounds() -> None:
+    events, rounds = Events(), [{"a": 1, "b": 1}, {"a": 2, "b": 1}]
+    execute(spec(model=lambda messages: "Done.", samples=1, max_steps=1), events, threading.Event(), lambda *_: rounds)
+    assert sum(count for _, count in events.of(Progress)[-1].endings) == 3
 
 
 def test_a_higher_step_limit_continues_the_episodes_that_reached_the_old_one() -> None:
