@@ -493,7 +493,8 @@ class FromModel:
         problems = self._chosen.problems
         run = self.plan(problems, store)
         self._is_announced, self._shown_plan = True, run.episodes
-        if self.total and not counts.to_generate and run.completion_tokens == 0:
+        may_draw_more = isinstance(self.judgeable, Quota)  # in a later round
+        if self.total and not counts.to_generate and run.completion_tokens == 0 and not may_draw_more:
             self._listener(opening_notes.nothing_generated_note(store, self.total))
         self._report_engine_and_prompts()
         if self._weights_note is not None:

@@ -188,6 +188,13 @@ def test_a_single_sample_that_is_not_asked_for_is_named_in_the_singular() -> Non
     assert "; 1 more of this run is kept, " in run(limit=1, samples=1)[1].notes[0]
 
 
+def test_a_round_that_only_judges_does_not_say_that_nothing_is_generated() -> None:
+    run(samples=1)
+    events, rounds = Events(), [{"a": 1, "b": 1}, {"a": 1, "b": 2}]
+    execute(spec(samples=1, rejudge=True), events, threading.Event(), lambda *_: rounds)
+    assert events.notes == [ENGINE, "round 2: 1 more sample, for the problems that need them"]
+
+
 def test_samples_without_a_verdict_are_counted_apart_with_their_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     write_lines("p.jsonl", [problem("a"), problem("b", **UNJUDGEABLE), problem("c")])
     change_problems(monkeypatch, c={"fault": "its tests are broken"})
