@@ -52,6 +52,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
     Raises:
         UserError: the run cannot start, or its files cannot be written.
         Cancelled: `cancel` was set. Finished work is kept.
+        PhaseFailed: generation failed in a round of `quotas`.
     """
     declare_named_output(spec)
     chosen = choose_problems(spec)

@@ -1,4 +1,4 @@
-"""Runs generation and judging at the same time. All concurrency of a run is in this module.
+"""Runs generation and judging at the same time.
 
 One thread generates and several threads judge. A bounded queue connects them, so that programs are compiled and run
 while the next ones are still being generated. Every text and every verdict is stored immediately.
