@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-MAX_TRIES = 20
-
 from halo_forge.errors import last_line
 from halo_forge.types.sample import SampleForm
+
+MAX_TRIES = 20
 
 
 class Outcome(StrEnum):
