@@ -68,13 +68,14 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             if isinstance(source, FromModel):
                 source.skip_failed_set_ups(judging)
                 judging = source.drop_oversized_problems(judging)
-            if cancel.is_set():  # opening an engine ignores it, and --fresh must not set a run aside after Ctrl-C
+            outputs = Outputs.declared(spec, source.output, judging.problems.problems)
+            settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
+            resumption = source.resumption(settings, judging.problems)
+            if cancel.is_set():  # an engine ignores it so far, and --fresh must not set a run aside after Ctrl-C
                 raise Cancelled("stopped")
 
-        outputs = Outputs.declared(spec, source.output, judging.problems.problems)
-        settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
-        with source.resumption(settings, judging.problems).open(counts.resumed, listener) as store:
+        with resumption.open(counts.resumed, listener) as store:
             with store_errors(source.output):
                 remove_orphaned_tries(store.files)
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)

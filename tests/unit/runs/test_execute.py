@@ -28,6 +28,7 @@ from support.running import (
     UNJUDGEABLE,
     WRONG,
     Events,
+    FakeEngine,
     change_problems,
     files_in,
     other_run,
@@ -327,6 +328,20 @@ def test_a_stop_before_the_start_is_said_and_leaves_the_stored_run(
         cancel.set()
     refusal(execute, spec(fresh=True), events, cancel, kind=Cancelled)
     assert (events.notes, files_in()) == (["stopped before the run was started or resumed"], before)
+
+
+def test_a_stop_while_a_servers_weights_are_checked_leaves_the_stored_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(samples=1)
+    before, cancel = files_in(), threading.Event()
+
+    class Server(FakeEngine):
+        def fingerprint(self) -> dict[str, Any]:
+            cancel.set()
+            return {}
+
+    Server().install(monkeypatch)
+    refusal(execute, spec(fresh=True), Events(), cancel, kind=Cancelled)
+    assert files_in() == before
 
 
 def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(
