@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 
 from halo_forge.errors import Cancelled, PhaseFailed, pluralise
@@ -134,7 +134,6 @@ def _draw_rounds(
 ) -> None:
     """Generate and judge each round. Raises `PhaseFailed` if one stops early, because a result would look complete."""
     with ExitStack() as measuring:
-        is_measuring = False
         for number, quota in enumerate(map(Quota, quotas(store, judging.problems.problems)), 1):
             source.start_round(quota)
             counts = Counts(source.total, scope=quota)
@@ -147,9 +146,8 @@ def _draw_rounds(
                 listener(Note(f"round {number}: {more}, for the problems that need them"))
 
             with source.work(store, judging, counts) as work:
-                if not is_measuring:  # only now is the model loaded
-                    measuring.enter_context(monitor)
-                    is_measuring = True
+                measuring.enter_context(monitor)  # only now is the model loaded
+                monitor = nullcontext()  # one measurement covers all rounds
                 if (failure := judge_all(judging, store, counts, work, listener, cancel)) is not None:
                     raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
 
