@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 
 from halo_forge.errors import Cancelled, PhaseFailed, pluralise
@@ -28,13 +28,16 @@ from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, pub
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import earlier_times
+from halo_forge.store.reopening import remove_orphaned_tries
 from halo_forge.store.resume import Quota
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, ignore
 
 PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
 _STOPPED_IN_LATER_TRY = f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"
+_BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
@@ -49,6 +52,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
     Raises:
         UserError: the run cannot start, or its files cannot be written.
         Cancelled: `cancel` was set. Finished work is kept.
+        PhaseFailed: generation failed in a round of `quotas`.
     """
     declare_named_output(spec)
     chosen = choose_problems(spec)
@@ -64,13 +68,16 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             if isinstance(source, FromModel):
                 source.skip_failed_set_ups(judging)
                 judging = source.drop_oversized_problems(judging)
-            if cancel.is_set():  # opening an engine ignores it, and --fresh must not set a run aside after Ctrl-C
+            outputs = Outputs.declared(spec, source.output, judging.problems.problems)
+            settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
+            resumption = source.resumption(settings, judging.problems)
+            if cancel.is_set():  # an engine ignores it so far, and --fresh must not set a run aside after Ctrl-C
                 raise Cancelled("stopped")
 
-        outputs = Outputs.declared(spec, source.output, judging.problems.problems)
-        settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
-        with source.resumption(settings, judging.problems).open(counts.resumed, listener) as store:
+        with resumption.open(counts.resumed, listener) as store:
+            with store_errors(source.output):
+                remove_orphaned_tries(store.files)
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = quotas is not None or _is_whole_run(store, source.scope, listener)
             has_unjudged = quotas is not None or counts.already_judged < counts.total
@@ -89,6 +96,9 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 with _noting_a_stop(listener, lambda: _STOPPED_IN_LATER_TRY):
                     failure = source.try_again(store, judging)
+            if judging.sandbox.was_busy:
+                listener(Note(_BUSY_MACHINE))
+
             problems = judging.problems
             if isinstance(source, FromModel):
                 problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store, problems)))
@@ -124,7 +134,6 @@ def _draw_rounds(
 ) -> None:
     """Generate and judge each round. Raises `PhaseFailed` if one stops early, because a result would look complete."""
     with ExitStack() as measuring:
-        is_measuring = False
         for number, quota in enumerate(map(Quota, quotas(store, judging.problems.problems)), 1):
             source.start_round(quota)
             counts = Counts(source.total, scope=quota)
@@ -137,9 +146,8 @@ def _draw_rounds(
                 listener(Note(f"round {number}: {more}, for the problems that need them"))
 
             with source.work(store, judging, counts) as work:
-                if not is_measuring:  # only now is the model loaded
-                    measuring.enter_context(monitor)
-                    is_measuring = True
+                measuring.enter_context(monitor)  # only now is the model loaded
+                monitor = nullcontext()  # one measurement covers all rounds
                 if (failure := judge_all(judging, store, counts, work, listener, cancel)) is not None:
                     raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
 
@@ -173,6 +181,6 @@ def _describe_kept_work(store: RunStore) -> str:
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
     if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
-        kept = f"{unrequested_count} more of this run are kept, and count when they are asked for again"
-        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))
+        kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
+        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}, and will count when asked for again"))
     return not unrequested_count

@@ -1,4 +1,4 @@
-"""Runs generation and judging at the same time. All concurrency of a run is in this module.
+"""Runs generation and judging at the same time.
 
 One thread generates and several threads judge. A bounded queue connects them, so that programs are compiled and run
 while the next ones are still being generated. Every text and every verdict is stored immediately.
@@ -25,9 +25,9 @@ from weakref import WeakValueDictionary
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError
 from halo_forge.models.base import GenerationRequest, Sampler
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
-from halo_forge.types import FinishReason, Outcome, Problem, Sample, Turn, Verdict
+from halo_forge.types import Outcome, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
-from halo_forge.verifiers.verdict import judge
+from halo_forge.verifiers.verdict import judge, why_unanswered
 
 _log = logging.getLogger(__name__)
 
@@ -90,10 +90,9 @@ class Pipeline:
         for thread in threads:
             while thread.is_alive():  # join() without a timeout would block signals
                 thread.join(_POLL_S)
-        if (error := self._error or self._engine_error) is not None:
+        stop = Cancelled("stopped") if self.cancel.is_set() else None
+        if (error := self._error or stop or self._engine_error) is not None:
             raise error
-        if self.cancel.is_set():
-            raise Cancelled("stopped")
 
     def _stopped(self) -> bool:
         return self._error is not None or self.cancel.is_set()
@@ -166,8 +165,8 @@ class Pipeline:
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
-        if sample.finish_reason is FinishReason.ERROR:
-            return None  # a failed request must not share the verdict of a really empty answer
+        if why_unanswered(problem, sample) is not None:
+            return None  # it must not share the verdict of a real answer with the same text
         try:
             return None if self.digest is None else self.digest(problem, sample)
         except Exception:  # a bug in halo-forge; judging the sample will hit it too, and report it

@@ -28,6 +28,7 @@ from support.running import (
     UNJUDGEABLE,
     WRONG,
     Events,
+    FakeEngine,
     change_problems,
     files_in,
     other_run,
@@ -126,8 +127,8 @@ def test_a_run_grows_by_problems_and_samples_and_a_part_of_it_can_be_asked_for()
     assert (part.timing.generation_time, part.hardware) == (None, None)  # the times would include the other samples
     kept, nothing_generated, engine = events.notes
     assert kept == (
-        "note: these numbers are of the samples asked for; 2 more of this run are kept, and count when they are "
-        "asked for again"
+        "note: these numbers are of the samples asked for; 2 more of this run are kept, and will count when asked for "
+        "again"
     )
     assert nothing_generated.startswith("nothing is generated: the stored run of 2")
     assert nothing_generated.endswith(" has 2 samples already; to ask the model again, add --fresh")
@@ -181,6 +182,18 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
     facts = tuple(map(ProblemFacts.of, load_problems("p.jsonl").problems))
     assert pending == PendingResult(result.run, facts, 4, (2,), ("pass^2",), Prices(1, 2))
     assert not Path("r.pending.jsonl").exists()
+
+
+def test_a_single_sample_that_is_not_asked_for_is_named_in_the_singular() -> None:
+    run(limit=1)
+    assert "; 1 more of this run is kept, " in run(limit=1, samples=1)[1].notes[0]
+
+
+def test_a_round_that_only_judges_does_not_say_that_nothing_is_generated() -> None:
+    run(samples=1)
+    events, rounds = Events(), [{"a": 1, "b": 1}, {"a": 1, "b": 2}]
+    execute(spec(samples=1, rejudge=True), events, threading.Event(), lambda *_: rounds)
+    assert events.notes == [ENGINE, "round 2: 1 more sample, for the problems that need them"]
 
 
 def test_samples_without_a_verdict_are_counted_apart_with_their_reason(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -315,6 +328,20 @@ def test_a_stop_before_the_start_is_said_and_leaves_the_stored_run(
         cancel.set()
     refusal(execute, spec(fresh=True), events, cancel, kind=Cancelled)
     assert (events.notes, files_in()) == (["stopped before the run was started or resumed"], before)
+
+
+def test_a_stop_while_a_servers_weights_are_checked_leaves_the_stored_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(samples=1)
+    before, cancel = files_in(), threading.Event()
+
+    class Server(FakeEngine):
+        def fingerprint(self) -> dict[str, Any]:
+            cancel.set()
+            return {}
+
+    Server().install(monkeypatch)
+    refusal(execute, spec(fresh=True), Events(), cancel, kind=Cancelled)
+    assert files_in() == before
 
 
 def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(

@@ -10,7 +10,8 @@ import pytest
 
 from halo_forge.errors import Cancelled, EngineError
 from halo_forge.runs.execute import execute
-from halo_forge.types.events import Event, Progress, Waiting
+from halo_forge.sandbox.registry import FairSandbox
+from halo_forge.types.events import Event, Note, Progress, Waiting
 from support.running import (
     NO_CODE,
     RESUME,
@@ -70,6 +71,13 @@ def test_only_failures_get_another_try_and_see_the_tries_before() -> None:
     assert [note.partition(":")[0] for note in events.notes] == ["nothing is generated"]
 
 
+def test_a_busy_machine_is_mentioned_once_for_all_tries(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(FairSandbox, "was_busy", True)
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    _, events = run(tries=3)
+    assert sum(note.text.startswith("the machine was busy") for note in events.of(Note)) == 1
+
+
 def test_tries_can_be_added_to_a_finished_run() -> None:
     counts = {"n_tokens": 5, "prompt_tokens": 10}
     lines = [("a", 1, RIGHT), ("b", 1, WRONG), ("b", 2, RIGHT)]
@@ -105,6 +113,21 @@ def test_a_later_try_resumes_after_a_failure_of_the_model() -> None:
     remaining[0] = 1
     result, events = run(model=model, samples=1, tries=2)
     assert (result.total_missing, events.counts(2)) == (0, [(2, 1, 1), (2, 2, 2)])
+
+
+@pytest.mark.parametrize(("file", "answers"), [("r.samples.jsonl", 3), ("r.tries/errors-2.samples.jsonl", 2)])
+def test_the_tries_after_a_damaged_one_are_asked_again_with_it(file: str, answers: int) -> None:
+    asked = []
+
+    def model(messages: list[dict[str, str]]) -> str:
+        asked.append(messages[0]["content"])
+        return NO_CODE
+
+    run(model=model, samples=1, tries=3)
+    write_lines(file, [line if line["problem_id"] == "a" else {} for line in read_lines(file)])
+    asked.clear()
+    result, _ = run(model=model, samples=1, tries=3)
+    assert (["Say ok, b." in prompt for prompt in asked], result.later_tries[3].samples) == ([True] * answers, 2)
 
 
 def test_a_stop_in_a_later_try_keeps_the_first_and_the_model_is_loaded_again(monkeypatch: pytest.MonkeyPatch) -> None:
