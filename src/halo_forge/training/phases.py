@@ -287,6 +287,8 @@ class PhaseRunner:
         except ModelError as error:
             reason = for_teacher(str(error))
             raise ModelError(f"--teacher, asked with the student's {style} prompts: {reason}") from error
+        except PhaseFailed as failed:
+            raise PhaseFailed(for_teacher(str(failed))) from failed
 
     def _tell_of_teacher(self, event: Event) -> None:
         """Pass an event on, with advice that works for the teacher."""

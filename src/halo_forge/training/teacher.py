@@ -8,10 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, get_args
 
 from halo_forge.errors import ModelError, UserError, did_you_mean
-from halo_forge.models.registry import EngineRequest, check_request, find_model
+from halo_forge.models.base import ReasoningEffort
+from halo_forge.models.registry import ENGINES, EngineRequest, check_request, find_model
 from halo_forge.runs.fields import several
 from halo_forge.runs.spec import RunSettings
 from halo_forge.types import JSONObject
@@ -24,12 +25,14 @@ _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
-_ADVISED_OPTION = re.compile(r"--(think-budget|max-tokens|repetition-penalty|request-field)( (?=\d))?")
+_ADVISED = "|".join((*_MODEL_SPECIFIC, "max_tokens", "repetition_penalty", "concurrency", "request_field", *_PRICES))
+_VALUE = "|".join((r"\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
+_ADVISED_OPTION = re.compile(rf"--({_ADVISED.replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
 
 
 def for_teacher(advice: str) -> str:
     """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
-    advice = advice.replace("add --retry-refused", "start over with --fresh")
+    advice = advice.replace("add --retry-refused", "start over with --fresh").replace("--model ", "--teacher ")
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
 
 
@@ -83,7 +86,7 @@ class Teacher:
             )
             check_request(request)
         except ModelError as error:
-            raise ModelError(f"--teacher: {error}") from None
+            raise ModelError(f"--teacher: {for_teacher(str(error))}") from None
 
     def identity(self) -> JSONObject:
         """The model and settings that determine the teacher's samples, limited to those that it can override."""

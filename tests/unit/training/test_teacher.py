@@ -21,6 +21,13 @@ from support.rafting import candidate
     [
         ("--repetition-penalty 1.1 ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
         ("choose a provider with --request-field", "choose a provider with --teacher-option request-field"),
+        ("name one: --model http://host/v1#big", "name one: --teacher http://host/v1#big"),
+        ("try --engine transformers", "try --teacher-option engine=transformers"),
+        ("leave --engine out", "leave --teacher-option engine out"),
+        ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
+        ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
+        ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
+        ("only with --price-in or", "only with --teacher-option price-in or"),
         ("fix it, and add --retry-refused", "fix it, and start over with --fresh"),
     ],
 )

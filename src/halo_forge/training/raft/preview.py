@@ -45,6 +45,7 @@ from halo_forge.training.resources import DiskNeeds, model_bytes, training_memor
 from halo_forge.training.resume import check_resumable
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
+from halo_forge.training.teacher import for_teacher
 from halo_forge.training.trial import Trial, check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import Listener, Note, waiting
@@ -201,7 +202,7 @@ def dry_run_preview(setup: Setup) -> DryRun:
         try:
             teacher, missing = _plan_engine(find_model(plan.teacher.model, settings.engine), settings, parts.train)
         except ModelError as error:
-            raise ModelError(f"--teacher: {error}") from None
+            raise ModelError(f"--teacher: {for_teacher(str(error))}") from None
         downloads += missing
     check_writable(paths.root, str(paths.root))
     check_enough_steps(plan)
