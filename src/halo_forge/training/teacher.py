@@ -39,7 +39,7 @@ def for_teacher(advice: str) -> str:
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
     """The teacher's settings by field name, from ``KEY=VALUE`` texts or a mapping. An empty value becomes ``None``."""
     if isinstance(given, Mapping):
-        return {_field_name(key): value for key, value in given.items()}
+        return {_field_name(str(key)): None if value == "" else value for key, value in given.items()}
     options: dict[str, Any] = {}
     for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")

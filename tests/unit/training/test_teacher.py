@@ -45,6 +45,12 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     assert teacher.identity() == {"model": "big", **own}
 
 
+def test_an_empty_value_in_a_table_is_not_inherited() -> None:
+    teacher = RaftSettings(teacher="big", teacher_option={"top-p": ""}).chosen_teacher()  # TOML has no None
+    assert teacher is not None
+    assert teacher.settings.top_p is None
+
+
 @pytest.mark.parametrize(
     ("settings", "says"),
     [
