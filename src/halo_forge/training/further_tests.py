@@ -6,6 +6,7 @@ Training on its own samples sharpens a model, as a lower temperature does for fr
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -38,16 +39,23 @@ def why_not_greedy(plan: Plan, paths: RunPaths) -> str | None:
     if plan.greedy_test is False:
         return "of --no-greedy-test"
 
-    baseline = paths.baseline if plan.test else paths.base_dev
     if plan.is_of_earlier_release:
         reason = "an earlier release started this run"
     elif plan.settings.is_agent:
         reason = "an agent's episodes are costly"
-    elif baseline.exists() and json.loads(baseline.read_bytes())["tokens"].get("thinking"):
+    elif _has_thought(paths.base_results(plan)):
         reason = "a thinking model can loop with it"
     else:
         return None
     return f"{reason} (--greedy-test adds it)"
+
+
+def _has_thought(results: list[Path]) -> bool:
+    """Whether the model thought in the first of these results that can be read."""
+    for result in results:
+        with suppress(OSError, ValueError, KeyError):  # a damaged result is written again, like a missing one
+            return bool(json.loads(result.read_bytes())["tokens"].get("thinking"))
+    return False
 
 
 def greedy_test(plan: Plan, paths: RunPaths) -> FurtherTest | None:

@@ -264,10 +264,7 @@ class PhaseRunner:
 
     def _has_fallen_back(self) -> bool:
         """Whether no faster engine ran the base model. Later phases then don't try one, and don't repeat why."""
-        base_results = [self.paths.baseline, self.paths.base_dev]
-        if self.plan.teacher is None:
-            base_results.append(self.paths.cycle(1).samples)
-        identities = (read_identity(RunFiles.of(result)) for result in base_results)
+        identities = (read_identity(RunFiles.of(result)) for result in self.paths.base_results(self.plan))
         return any(identity["model"].get("engine") == _FALLBACK_ENGINE for identity in identities if identity)
 
     def sample_teacher(

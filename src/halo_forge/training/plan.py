@@ -179,6 +179,10 @@ class RunPaths:
     def cycle(self, number: int) -> CyclePaths:
         return CyclePaths(self.root / f"cycle_{number}")
 
+    def base_results(self, plan: Plan) -> list[Path]:
+        """The results that the base model may have before it is trained."""
+        return [self.baseline, self.base_dev, *([self.cycle(1).samples] if plan.teacher is None else [])]
+
     def ids(self, part: str) -> Path:
         """The file with the problem ids of ``train``, ``dev`` or ``test``."""
         return self.root / f"{part}.ids"

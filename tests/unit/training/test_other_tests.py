@@ -39,6 +39,15 @@ def test_without_test_problems_the_dev_problems_show_that_a_model_thinks(tmp_pat
     assert test.sampling == PLAN.tested
 
 
+def test_without_a_readable_baseline_the_first_cycle_shows_that_a_model_thinks(tmp_path: Path) -> None:
+    paths = RunPaths(tmp_path)
+    paths.base_dev.parent.mkdir()
+    paths.base_dev.write_text('{"tokens":')
+    write_result(paths.cycle(1).samples, [(1, 1)], **{"tokens.thinking": 9})
+    (test,) = other_tests(replace(PLAN, also_test=(OTHER,)), paths)
+    assert test.sampling == PLAN.tested
+
+
 @pytest.mark.slow
 def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> None:
     problems = [{"id": name, "prompt": name, "language": "python", "expected_output": "1"} for name in "ab"]
