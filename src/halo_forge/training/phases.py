@@ -14,8 +14,9 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import cast
 
-from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
+from halo_forge.errors import ChildHung, JudgedDifferently, ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
 from halo_forge.models.gpu_advice import require_training_packages
@@ -26,6 +27,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
+from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT
@@ -189,6 +191,7 @@ def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
 
 # The defaults of the settings that users choose for one language.
 FOR_OTHER_LANGUAGE: JSONObject = {"verifier": "auto", "compile_flags": None, "system_prompt": None, "stop": ()}
+_DRAW_IN_ROUNDS = "halo_forge.training.rounds:draw"
 _FALLBACK_ENGINE = "transformers"
 _K_VALUES = (1, 5, 8, 10)  # the values of k for which pass@k is reported
 
@@ -315,17 +318,22 @@ class PhaseRunner:
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
 
         try:
-            if rounds is None:
-                result = execute_in_child(spec, self.listener, self.cancel)
-            else:
-                result = call_in_child("halo_forge.training.rounds:draw", (spec, rounds), self.listener, self.cancel)
-        except RunKilled as killed:
-            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+            result = self._run(spec, rounds)
+        except JudgedDifferently:  # the plan is unchanged, so a tool was updated; training has no --rejudge
+            result = self._run(spec.model_copy(update={"rejudge": True}), rounds)
         if result.total_missing:
             raise PhaseFailed(f"{output} is not complete")
         if result.total_unscored and not for_training:
             advice = "a problem with broken tests has to be left out, see halo-forge data check"
             raise PhaseFailed(f"{output} is not complete ({advice})")
+
+    def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
+        try:
+            if rounds is None:
+                return execute_in_child(spec, self.listener, self.cancel)
+            return cast(Result, call_in_child(_DRAW_IN_ROUNDS, (spec, rounds), self.listener, self.cancel))
+        except RunKilled as killed:
+            raise PhaseFailed(f"{spec.output} is not complete: {killed}") from killed
 
 
 def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:

@@ -39,6 +39,7 @@ from halo_forge.training.resume import (
     session_seconds,
     stored_defaults,
 )
+from halo_forge.training.rounds import Rounds
 from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
@@ -443,6 +444,25 @@ def test_a_run_stays_ours_if_nothing_is_kept_after_an_interrupted_training(tmp_p
     first.log.write_text("step 1")
     ours._write_selection(first, TrainingSelection((), {}))
     assert all(output.obstacle() is None for output in raft_outputs(ours.paths, exports=False))
+
+
+@pytest.mark.slow
+def test_an_unfinished_phase_is_judged_again_after_a_tool_was_updated(tmp_path: Path) -> None:
+    problems, answers, ids, output = (tmp_path / name for name in ("p.jsonl", "m.jsonl", "ids", "r.json"))
+    write_problems("a", str(problems))
+    write_lines(str(answers), [{"problem_id": "a", "text": "print('wrong')"}])
+    ids.write_text("a\n")
+    teacher = Teacher(f"scripted:{answers}", RunSettings(workers=1, hardware_metrics=False))
+    sampling = runner(replace(PLAN, train_prompts=str(problems)), tmp_path)
+    rounds, files = Rounds(PLAN.rules, 8, {"a": set()}, set(), of_base=False), RunFiles.of(output)
+    sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, output, rounds)
+
+    output.unlink()
+    stored = json.loads(files.run.read_bytes())
+    files.run.write_text(json.dumps(stored | {"tools": dict.fromkeys(stored["tools"], "0.1")}))
+    sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, output, rounds)
+    assert json.loads(output.read_bytes())["run"]["tools"] == stored["tools"]
+    assert strict_counts(output) == {"a": (8, 0)}
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
