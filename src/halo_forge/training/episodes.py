@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import pairwise
 
 from halo_forge.models.messages import Message
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -17,20 +18,31 @@ from halo_forge.types.episode import Ending, Episode, Step
 def episode_conversations(episode: Episode, name: str = "") -> list[Conversation]:
     """The conversations to learn from an episode.
 
-    The built-in agent has one. An external agent starts a new one whenever it rewrites (e.g. summarises) its history.
+    A new one starts whenever an agent program rewrites (e.g. summarises) its history, and after a reply that was cut
+    off. Such a reply is only read, because the model would learn to stop in mid-sentence.
     """
     if episode.has_requests:
         return _stored_conversations(episode, name)
-    messages = episode_messages(episode)
-    answers = [position for position, message in enumerate(messages) if message["role"] == "assistant"]
-    return [Conversation(messages, tools_of(episode), answers, name)] if answers else []
+
+    messages, conversations = episode_messages(episode), []
+    replies = [position for position, message in enumerate(messages) if message["role"] == "assistant"]
+    cut = [position for position, step in zip(replies, _main_steps(episode), strict=True) if step.is_cut]
+    for start, end in pairwise((-1, *cut, len(messages))):
+        if answers := [position for position in replies if start < position < end]:
+            conversations.append(Conversation(messages[:end], tools_of(episode), answers, name))
+    return conversations
+
+
+def _main_steps(episode: Episode) -> list[Step]:
+    return [step for step in episode.steps if step.format_error is None and step.aside is None]
 
 
 def episode_messages(episode: Episode) -> list[JSONObject]:
     """The messages of an episode without stored requests, except for malformed replies."""
-    steps = tuple(step for step in episode.steps if step.format_error is None and step.aside is None)
-    messages = [message.as_dict(encode_arguments=False) for message in conversation(replace(episode, steps=steps))]
-    for step, reply in zip(steps, (message for message in messages if message["role"] == "assistant"), strict=True):
+    as_program = replace(episode, tools=tools_of(episode))  # an agent program's conversation has no malformed replies
+    messages = [message.as_dict(encode_arguments=False) for message in conversation(as_program)]
+    replies = (message for message in messages if message["role"] == "assistant")
+    for step, reply in zip(_main_steps(episode), replies, strict=True):
         if step.reasoning:
             reply[THOUGHT] = step.reasoning
     return messages

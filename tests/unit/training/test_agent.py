@@ -14,6 +14,7 @@ from halo_forge.results.raft_run import Dropped
 from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
+from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft.agent import check_engines, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
@@ -116,6 +117,20 @@ def test_an_episode_that_a_limit_ended_is_kept_only_if_no_passing_one_finished()
     assert {one.sample.key for one in selection.kept} == {("p", 1), ("q", 0)}
     assert selection.dropped == {Dropped.CUT_OFF: 1, Dropped.NOT_GOOD_ENOUGH: 1}
     assert {one.sample.key for one in select_randomly(drawn, 4, 0).kept} == {("p", 1), ("q", 1)}
+
+
+def test_a_reply_that_was_cut_off_is_read_but_not_learned() -> None:
+    call = (Call("", "ls", "a.py"),)
+    steps = (Step("First", call), Step("And th", call, is_cut=True), Step("Done."))
+    first, second = episode_conversations(Episode(AgentFormat.TEXT, "", "", steps, Ending.FINISHED))
+    assert [[one.messages[at]["content"] for at in one.answers] for one in (first, second)] == [["First"], ["Done."]]
+    assert ["And th" in str(one.messages) for one in (first, second)] == [False, True]
+
+
+def test_what_a_program_said_before_a_malformed_reply_stays_in_an_episode_of_an_earlier_release() -> None:
+    steps = (Step("Done."), Step("<call", format_error="Broken.", told="Run the tests."), Step("They pass."))
+    (one,) = episode_conversations(Episode(AgentFormat.TOOLS, "", "", steps, Ending.FINISHED, tools=[]))
+    assert [message["content"] for message in one.messages[2:]] == ["Done.", "Run the tests.", "They pass."]
 
 
 def test_different_patches_of_a_project_are_different_programs() -> None:
