@@ -1,7 +1,7 @@
 """Selects the samples that RAFT trains a model on: the good ones, without duplicates, and a few for each problem.
 
 `select` is the entry point. `reward` grades a verdict, and `normalised_program` makes programs equal that differ only
-in comments and formatting. Each dropped sample is counted under one reason.
+in comments and the amount of white space. Each dropped sample is counted under one reason.
 
 Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
 and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
@@ -154,7 +154,7 @@ Candidate = TrainingCandidate  # alias for the name in earlier releases
 
 
 ProgramOf = Callable[[TrainingCandidate], str | None]
-"""Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
+"""Returns a candidate's program, normalised so that comments do not matter; ``None`` if it has no code."""
 
 Unfit = Callable[[TrainingCandidate], Dropped | None]
 """Why the model that is trained cannot learn a candidate, for example because it is too long; ``None`` if it can."""
