@@ -57,6 +57,7 @@ def reward(verdict: Verdict) -> float:
 
 
 _SPACE = re.compile(r"\s")
+_DIGIT_SEPARATOR = re.compile(r"(?<=\d)'(?=\d)")  # in 1'000, which opens no literal
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
@@ -93,11 +94,13 @@ def _syntax_tree(code: str) -> str:
 
 def _without_comments(code: str, language: Language) -> str:
     pattern = LITERAL.get(language, LITERAL[language.info.syntax])
+    code = _DIGIT_SEPARATOR.sub("", code) if language is Language.CPP else code
     parts, end = [], 0
     while opening := pattern.search(code, end):
         parts.append(code[end : opening.start()])
         end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
-        is_comment = opening[0].startswith((language.info.comment, "/*"))
+        is_escaped = code.endswith("\\", 0, opening.start())  # as in JavaScript's /https:\/\//
+        is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_escaped
         literal = code[opening.start() : end]
         parts.append(" " if is_comment else _SPACE.sub(_escaped, literal))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())

@@ -129,6 +129,19 @@ def test_spaces_in_a_string_are_no_formatting(language: Language, code: str) -> 
     assert len({normalised_program(Problem("p", "", language), sample) for sample in samples}) == 3
 
 
+@pytest.mark.parametrize(
+    ("language", "code", "count"),
+    [
+        (Language.JAVASCRIPT, r"const f = s => s.replace(/https:\/\//, '%s');", 2),
+        (Language.JAVASCRIPT, r"const f = s => s.replace(/\/*$/, '%s');", 2),
+        (Language.CPP, "int main() { int m = 1'000'000'007; // %s\n}", 1),
+    ],
+)
+def test_regular_expressions_and_numbers_do_not_move_comments(language: Language, code: str, count: int) -> None:
+    samples = [Sample("p", 0, f"```{language}\n{code % word}\n```") for word in "ab"]
+    assert len({normalised_program(Problem("p", "", language), sample) for sample in samples}) == count
+
+
 def test_the_tests_decide_which_block_is_the_program() -> None:
     tested = Problem("p", "", Language.PYTHON, tests="assert f() == 1")
     example = "```python\ndef main():\n    print(input())\n\nmain()\n```"
