@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,6 @@ from halo_forge.problems.shown_tests import looks_up_tests
 from halo_forge.results.raft_run import REFERENCE_CYCLE
 from halo_forge.runs.judging import open_judging
 from halo_forge.runs.spec import JudgingSettings
-from halo_forge.solvers.prompts import fenced_solution
 from halo_forge.training.select import TrainingCandidate
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Listener, Note, ignore, waiting
@@ -29,7 +29,8 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
     if tokenizer.style is PromptStyle.CHAT:
-        text = fenced_solution(problem)
+        is_prose_with_block = re.search(r"(?m)^[ \t]*```", program)  # and not a program with backticks in a string
+        text = program if is_prose_with_block else f"```{problem.language.value}\n{program.rstrip()}\n```"
     elif form is SampleForm.COMPLETION and program.startswith(problem.prompt):
         text = program.removeprefix(problem.prompt)
     elif form is not SampleForm.COMPLETION and "```" not in program:  # the prompt has opened a code block

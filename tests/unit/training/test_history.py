@@ -7,6 +7,7 @@ import textwrap
 import threading
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -23,9 +24,10 @@ from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.held_out import TRAINING_SETS, is_known_set, not_learned, without_duplicates, without_own_tests
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.references import passing_references
+from halo_forge.training.references import as_answer, passing_references
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
+from halo_forge.types import Language, Problem, PromptStyle
 from halo_forge.types.events import Event, ignore
 from support.rafting import problem
 
@@ -144,6 +146,15 @@ def test_the_folder_of_its_cycle_says_what_a_model_of_version_1_1_has_learned() 
     seen = among(problems, learned_at(EARLIER / "training/cycle_1/final_model"))
     assert [one.id for one in seen] == (EARLIER / "training/train.ids").read_text().split()
     assert learned_at(EARLIER / "model") == []
+
+
+def test_a_reference_with_backticks_in_a_string_is_learned_in_a_code_block() -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
+    block = "```python\nprint('```')\n```"
+    for solution, text in [("print('```')\n", block), (f"Here:\n{block}", f"Here:\n{block}")]:
+        answer = as_answer(Problem("p", "Print a fence.", Language.PYTHON, solution=solution), tokenizer)
+        assert answer is not None
+        assert answer.text == text
 
 
 @pytest.mark.slow
