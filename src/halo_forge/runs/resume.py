@@ -40,7 +40,6 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
 
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
-REJUDGE_ADVICE = ", or judge its texts again with --rejudge, which costs no token"
 
 
 def started_run(files: RunFiles) -> JSONObject:
@@ -220,7 +219,9 @@ class Resumption:
         what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-        raise JudgedDifferently(f"{what}; start over with --fresh{REJUDGE_ADVICE}")
+        raise JudgedDifferently(
+            f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
+        )
 
     def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:
         """The requested identity, merged with the stored identity's record of the samples that are kept."""

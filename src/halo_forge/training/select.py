@@ -1,7 +1,7 @@
 """Selects the samples that RAFT trains a model on: the good ones, without duplicates, and a few for each problem.
 
 `select` is the entry point. `reward` grades a verdict, and `normalised_program` makes programs equal that differ only
-in comments and formatting. Each dropped sample is counted under one reason.
+in comments and the amount of white space. Each dropped sample is counted under one reason.
 
 Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
 and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
@@ -57,6 +57,7 @@ def reward(verdict: Verdict) -> float:
 
 
 _SPACE = re.compile(r"\s")
+_DIGIT_SEPARATOR = re.compile(r"(?<=\d)'(?=\d)")  # in 1'000, which opens no literal
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
@@ -93,11 +94,13 @@ def _syntax_tree(code: str) -> str:
 
 def _without_comments(code: str, language: Language) -> str:
     pattern = LITERAL.get(language, LITERAL[language.info.syntax])
+    code = _DIGIT_SEPARATOR.sub("", code) if language is Language.CPP else code
     parts, end = [], 0
     while opening := pattern.search(code, end):
         parts.append(code[end : opening.start()])
         end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
-        is_comment = opening[0].startswith((language.info.comment, "/*"))
+        is_escaped = code.endswith("\\", 0, opening.start())  # as in JavaScript's /https:\/\//
+        is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_escaped
         literal = code[opening.start() : end]
         parts.append(" " if is_comment else _SPACE.sub(_escaped, literal))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())
@@ -154,7 +157,7 @@ Candidate = TrainingCandidate  # alias for the name in earlier releases
 
 
 ProgramOf = Callable[[TrainingCandidate], str | None]
-"""Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
+"""Returns a candidate's program, normalised so that comments do not matter; ``None`` if it has no code."""
 
 Unfit = Callable[[TrainingCandidate], Dropped | None]
 """Why the model that is trained cannot learn a candidate, for example because it is too long; ``None`` if it can."""

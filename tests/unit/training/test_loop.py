@@ -40,13 +40,14 @@ from halo_forge.training.resume import (
     session_seconds,
     stored_defaults,
 )
+from halo_forge.training.rounds import Rounds
 from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
 from support.rafting import WRONG, candidate, problem
-from support.running import Events, write_answers, write_lines, write_problems
+from support.running import Events, write_lines, write_problems
 
 PLAN = Plan(
     "m",
@@ -138,22 +139,6 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         runner(plan, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(8, 0.8), 7, output)
     given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9, "agent": False}
     assert specs == [RunSpec(model="m", prompts="train", only="ids", output=output, **given)]
-
-
-@pytest.mark.slow
-def test_a_phase_with_other_verdicts_is_not_advised_to_rejudge(tmp_path: Path) -> None:
-    prompts, answers, ids, output = (tmp_path / name for name in ("p.jsonl", "m.jsonl", "ids.txt", "x.json"))
-    write_problems("a", str(prompts))
-    write_answers(str(answers), a=["echo ok"])
-    ids.write_text("a")
-    phase: Any = (f"scripted:{answers}", str(prompts), ids, Sampling(1, 0.8), 7, output)
-    runner(PLAN, tmp_path).sample(*phase)
-
-    output.unlink()
-    identity = RunFiles.of(output).run
-    identity.write_text(json.dumps(json.loads(identity.read_text()) | {"tools": {"bash": "older"}}))
-    with pytest.raises(StoreError, match=r"tools\.bash.*start over with --fresh$"):
-        runner(PLAN, tmp_path).sample(*phase)
 
 
 def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -481,6 +466,25 @@ def test_references_are_advised_only_if_they_can_be_judged(
     unsolved = {"a": replace(problem("a", "Print 1."), solution="print(1)", fault=fault)}
     replace(ours, problems=unsolved, runner=replace(ours.runner, listener=events))._advise_references(1)
     assert len(events) == notes
+
+
+@pytest.mark.slow
+def test_an_unfinished_phase_is_judged_again_after_a_tool_was_updated(tmp_path: Path) -> None:
+    problems, answers, ids, output = (tmp_path / name for name in ("p.jsonl", "m.jsonl", "ids", "r.json"))
+    write_problems("a", str(problems))
+    write_lines(str(answers), [{"problem_id": "a", "text": "print('wrong')"}])
+    ids.write_text("a\n")
+    teacher = Teacher(f"scripted:{answers}", RunSettings(workers=1, hardware_metrics=False))
+    sampling = runner(replace(PLAN, train_prompts=str(problems)), tmp_path)
+    rounds, files = Rounds(PLAN.rules, 8, {"a": set()}, set(), of_base=False), RunFiles.of(output)
+    sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, output, rounds)
+
+    output.unlink()
+    stored = json.loads(files.run.read_bytes())
+    files.run.write_text(json.dumps(stored | {"tools": dict.fromkeys(stored["tools"], "0.1")}))
+    sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, output, rounds)
+    assert json.loads(output.read_bytes())["run"]["tools"] == stored["tools"]
+    assert strict_counts(output) == {"a": (8, 0)}
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:

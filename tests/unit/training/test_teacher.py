@@ -21,6 +21,13 @@ from support.rafting import candidate
     [
         ("--repetition-penalty 1.1 ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
         ("choose a provider with --request-field", "choose a provider with --teacher-option request-field"),
+        ("name one: --model http://host/v1#big", "name one: --teacher http://host/v1#big"),
+        ("try --engine transformers", "try --teacher-option engine=transformers"),
+        ("leave --engine out", "leave --teacher-option engine out"),
+        ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
+        ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
+        ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
+        ("only with --price-in or", "only with --teacher-option price-in or"),
         ("fix it, and add --retry-refused", "fix it, and start over with --fresh"),
     ],
 )
@@ -36,6 +43,12 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     own = {"temperature": 0.8, "max_tokens": 512, "think_budget": 900, "request_field": {"a": 1, "b": 2}}
     assert teacher.settings.given() == {"system_prompt": "Hi", "time_limit": 2, "tries": 2, "concurrency": 2, **own}
     assert teacher.identity() == {"model": "big", **own}
+
+
+def test_an_empty_value_in_a_table_is_not_inherited() -> None:
+    teacher = RaftSettings(teacher="big", teacher_option={"top-p": ""}).chosen_teacher()  # TOML has no None
+    assert teacher is not None
+    assert teacher.settings.top_p is None
 
 
 @pytest.mark.parametrize(
