@@ -15,8 +15,8 @@ from halo_forge.results.schema import Result
 BASE = "base"  # the name of the result of the model that another trainer's checkpoints started from
 _ID_LENGTH = 16
 _CHECKPOINT_PATH = re.compile(r"(?P<run>.*)checkpoint-(?P<step>\d+)/?")
-# Matches "models/sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
-_STAGE_PATH = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
+# Matches "models/sft", "URL#sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
+_STAGE_PATH = re.compile(r"(?:(?:^|[/:#])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
 
 
 def stage_id(sha256: str) -> str:
@@ -29,10 +29,9 @@ def stage_numbers(results: Sequence[Result]) -> list[int | None]:
 
     Only the longest training counts, and only if at least two of its stages are among the results.
     """
-    for numbers in (_numbers_from_steps(results), _numbers_from_stage_ids(results), _numbers_from_names(results)):
-        if len(set(numbers) - {None}) > 1:
-            return numbers
-    return [None] * len(results)
+    trainings = (_numbers_from_steps(results), _numbers_from_stage_ids(results), _numbers_from_names(results))
+    longest = max(trainings, key=lambda numbers: len(set(numbers) - {None}))
+    return longest if len(set(longest) - {None}) > 1 else [None] * len(results)
 
 
 def is_greedy(result: Result) -> bool:

@@ -39,6 +39,16 @@ def test_a_servers_models_are_known_by_their_result_files() -> None:
     assert stage_numbers([of(name, source="http://host/v1") for name in ("cycle_2", "sft", "other")]) == [2, 0, None]
 
 
+def test_a_servers_models_are_known_by_their_names() -> None:
+    sources = [f"http://host/v1#{name}" for name in ("cycle_1", "cycle_2", "sft")]
+    assert stage_numbers([of("x", source=source) for source in sources]) == [1, 2, 0]
+
+
+def test_one_checkpoint_does_not_hide_a_longer_training() -> None:
+    results = (of("base", sha256=BASE), of("checkpoint-50"), of("cycle_1", "1", "2"), of("sft", "1"))
+    assert order(*results) == ["base", "checkpoint-50", "sft", "cycle_1"]
+
+
 def test_cycles_of_two_runs_and_a_single_stage_are_no_training() -> None:
     assert stage_numbers([of("a", source="a/cycle_2"), of("b", source="b/cycle_1")]) == [None, None]
     assert stage_numbers([of("a", "1"), of("b", "1"), of("c", "2")]) == [None] * 3
