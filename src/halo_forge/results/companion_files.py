@@ -14,7 +14,7 @@ from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_records
 from halo_forge._util.truncate import truncate
-from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, quote_path
+from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.schema import Result
@@ -69,7 +69,10 @@ _MAX_ANSWER_CHARS = 64_000  # longer answers are truncated to this many characte
 
 def files_of_result(result: Result) -> RunFiles:
     """The files of the run, whether `result` was read from its result file or from its file of samples."""
-    return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))
+    try:
+        return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))
+    except StoreError:  # no run can have this name
+        raise ResultFileError(f"{quote_path(result.path)} is not the result of a run, so it has no samples") from None
 
 
 def evidence_of(result: Result) -> ResultEvidence:
@@ -77,8 +80,8 @@ def evidence_of(result: Result) -> ResultEvidence:
     result = first_try(result)
     try:
         files = files_of_result(result)
-    except HaloForgeError:
-        return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
+    except ResultFileError as error:
+        return ResultEvidence(gaps=(f"{error}.",))
     gaps: list[str] = []
     problem_gaps: list[str] = []
     problems = stored_problems(files, problem_gaps)

@@ -68,12 +68,12 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 def overview_of(result: Result) -> Overview:
     """The overview of a result file. It is empty if the samples are not beside the file."""
     overview = Overview()
-    files = files_of_result(result)
-    problems = {*(result.problems or ()), *stored_problems(files, gaps=[])}
-    follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
-    with suppress(OSError):
+    with suppress(ResultFileError, OSError):
+        files = files_of_result(result)
+        problems = {*(result.problems or ()), *stored_problems(files, gaps=[])}
+        follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
         overview.add(follower.read_new())
-    overview.playing = tuple(follower.playing.values())
+        overview.playing = tuple(follower.playing.values())
     return overview
 
 

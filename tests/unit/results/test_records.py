@@ -6,12 +6,14 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.cli.commands.benchmark import ReportOptions
+from halo_forge.cli.handlers.report import files_of, report_results
 from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.samples_terminal import ProblemView
-from halo_forge.results import load_results
-from halo_forge.results.inspecting import samples_of
+from halo_forge.results import evidence_of, load_results
+from halo_forge.results.inspecting import overview_of, samples_of
 from halo_forge.results.schema import LaterTry, Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
@@ -43,6 +45,20 @@ def test_a_damaged_file_of_problems_is_named(result: Result, tmp_path: Path) -> 
     (tmp_path / "x.problems.jsonl").write_text('{"id": "p", "prom')
     with pytest.raises(ResultFileError, match=r"x\.problems\.jsonl"):
         result.records()
+
+
+@pytest.mark.parametrize("name", ["z.pending.jsonl", "my.run"])
+def test_a_result_of_any_name_can_be_reported(result: Result, tmp_path: Path, name: str) -> None:
+    renamed = result.model_copy(update={"path": str(tmp_path / name)})
+    assert overview_of(renamed).failed == {}
+    assert tmp_path / name in files_of([renamed])
+    with pytest.raises(ResultFileError, match="no samples"):
+        samples_of(renamed, "p")
+
+
+def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Path) -> None:
+    with pytest.raises(ResultFileError, match="no result to show"):
+        report_results(ReportOptions(results=[str(tmp_path / "x.run.json")], show="p"))
 
 
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cache, partial
 from itertools import chain
 from pathlib import Path
@@ -12,8 +13,9 @@ from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
 from halo_forge.cli.printing import note_baseline, print_comparison, print_problem, print_result
 from halo_forge.cli.terminal import note, out
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
-from halo_forge.errors import UserError, option_of, pluralise, quote_path
+from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.find import is_unordered, with_unique_names
 from halo_forge.results.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
@@ -28,7 +30,6 @@ from halo_forge.runs.outputs import (
     validate_figures_folder,
     write_file,
 )
-from halo_forge.store import RunFiles
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, read_document
 from halo_forge.training.outputs import raft_outputs
@@ -90,6 +91,8 @@ def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result]
     loaded = load_results(paths, unfinished=True)
     for line in loaded.notes:
         note(f"note: {line}")
+    if not loaded.results:
+        raise ResultFileError("no result to show; name a result file, or a folder of them")
     return (in_training_order(loaded.results) if is_unordered(paths) else loaded.results), None
 
 
@@ -168,12 +171,11 @@ def write_reports(reports: Mapping[Output, bytes]) -> None:
 
 def files_of(results: Sequence[Result]) -> list[Path]:
     """The files that results were read from, and the other files of their runs."""
-    files = []
+    files = [Path(result.path) for result in results]  # NAME.json, or NAME.samples.jsonl
     for result in results:
-        path = Path(result.path)  # NAME.json, or NAME.samples.jsonl
-        files.append(path)
-        if name := path.name.removesuffix(".json").removesuffix(".samples.jsonl"):
-            files += RunFiles.of(path.with_name(f"{name}.json")).all()
+        with suppress(ResultFileError):
+            run = files_of_result(result)
+            files += [run.companion(".json"), *run.all()]
     return files
 
 
