@@ -86,8 +86,10 @@ def evidence_of(result: Result) -> ResultEvidence:
     problem_gaps: list[str] = []
     problems = stored_problems(files, problem_gaps)
     answers = tuple(_read_answers(files, result, problems, gaps))
-    if answers and not gaps and result.unfinished is None:  # a running run may have added samples since
+    if not gaps and result.unfinished is None:  # a running run may have added samples since
         gaps += mismatch_messages(result, answers)
+    if answers and lacks_tries(result, files):
+        gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
     unjudged = tuple(_unjudged(files, result, problems))
     if not answers and not unjudged:
         return ResultEvidence(gaps=tuple(gaps))
@@ -199,8 +201,6 @@ def _read_answers(
             answers[sample.key] = answer
     except SampleFileError as error:
         gaps.append(f"Not all samples: {error}.")
-    if lacks_tries(result, files):
-        gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
     return answers.values()
 
 

@@ -61,6 +61,16 @@ def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Pa
         report_results(ReportOptions(results=[str(tmp_path / "x.run.json")], show="p"))
 
 
+@pytest.mark.parametrize("kept_lines", [0, 1])
+def test_other_samples_are_noticed_even_if_none_fits_or_the_tries_are_missing(
+    result: Result, tmp_path: Path, kept_lines: int
+) -> None:
+    samples = tmp_path / "x.samples.jsonl"
+    samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:kept_lines]))
+    copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=1)}})
+    assert "do not belong to this result" in evidence_of(copied).gaps[0]
+
+
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:
     assert AfterTries.of(result, 2).solved == 1
     assert tabulate([result], tries=2).rows[0].solved == 1
