@@ -22,21 +22,21 @@ _OMITTED_FIELDS = ("token_ids", "program", "episode")  # not useful in a table, 
 def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
     """One dict per sample of `result`, with its verdict; see `Result.records`."""
     result = first_try(result)
-    files = files_of_result(result) if result.path else None
-    has_first_tries = files is not None and files.samples.exists() and files.problems.exists()
-    if files is None or not has_first_tries or (later_tries and lacks_tries(result, files)):
+    files = files_of_result(result)
+    if not files.samples.exists() or (later_tries and lacks_tries(result, files)):
         raise ResultFileError(f"the samples of {quote_path(result.path)} are not beside it; copy all files of the run")
     gaps: list[str] = []
     problems = stored_problems(files, gaps)
     if gaps:
-        raise ResultFileError(gaps[0])
+        raise ResultFileError(f"{quote_path(result.path)}: {gaps[0]}")
     # A result that was read from the samples' file also counts the problems that the last command has left out.
     positions = {name: position for position, name in enumerate({**problems, **(result.problems or {})})}
     in_scope = Scope(positions, result.setting("samples")).of(read_samples_file(files.samples))
     records = [_record(judged, problems.get(judged.sample.problem_id)) for judged in in_scope]
     passed = Counter(record["problem_id"] for record in records if record["passed"])
     scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
-    if any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items()):
+    differs = any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items())
+    if differs and result.unfinished is None:  # a running run may have added samples since
         raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
     if later_tries:
         later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)

@@ -14,7 +14,7 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.results import evidence_of, load_results
 from halo_forge.results.inspecting import overview_of, samples_of
-from halo_forge.results.schema import LaterTry, Result
+from halo_forge.results.schema import LaterTry, Result, RunState, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Language, Outcome, Problem
@@ -69,6 +69,19 @@ def test_other_samples_are_noticed_even_if_none_fits_or_the_tries_are_missing(
     samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:kept_lines]))
     copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=1)}})
     assert "do not belong to this result" in evidence_of(copied).gaps[0]
+
+
+def test_a_missing_file_of_problems_is_named(result: Result, tmp_path: Path) -> None:
+    (tmp_path / "x.problems.jsonl").unlink()
+    with pytest.raises(ResultFileError, match=r"there is no x\.problems\.jsonl"):
+        result.records()
+
+
+def test_a_running_run_has_records_after_it_has_added_samples(result: Result, tmp_path: Path) -> None:
+    running = result.model_copy(update={"unfinished": Unfinished(state=RunState.RUNNING)})
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+        judge(store, sample(1, "p"), Outcome.ACCEPTED)
+    assert len(running.records()) == 3
 
 
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:
