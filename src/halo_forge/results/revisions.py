@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from halo_forge.errors import option_of
@@ -80,10 +81,11 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     output = f"{samples.removesuffix(_SAMPLES)}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
     arguments = [samples, "--prompts", prompts, *_judging_options(result), "--output", output]
-    if result.max_tries > 1 or not all(map(str.isprintable, arguments)):  # `benchmark score` knows only the first try
+    # `benchmark score` knows only the first try, and judges every sample of the file.
+    if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
-    return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
+    return f"to judge it again, run {command}" + (f", or, if benchmark run made it, {repeat}" if "sampling" in result.run else "")
 
 
 def _samples_file(result: Result) -> str | None:
@@ -91,6 +93,13 @@ def _samples_file(result: Result) -> str | None:
     path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
     samples = path if path.endswith(_SAMPLES) else path.removesuffix(".json") + _SAMPLES
     return samples if os.path.isfile(samples) else None
+
+
+def _has_other_samples(result: Result, samples: str) -> bool:
+    """Whether the file also has samples that only an earlier command asked for."""
+    with suppress(OSError), open(samples, "rb") as lines:
+        return bool(result.outcomes) and sum(1 for _ in lines) > result.samples.total + result.unscored
+    return False
 
 
 def _prompts_argument(compared: Sequence[Result]) -> str:

@@ -10,7 +10,7 @@ import pytest
 from halo_forge.comparison import leaderboard
 from halo_forge.comparison.checks import setting_differences
 from halo_forge.results.revisions import how_to_judge_again, other_revision
-from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.results.schema import ProblemCount, Result, SampleCount
 from halo_forge.version import JUDGE_REVISION
 
 NOW, LATER = JUDGE_REVISION, JUDGE_REVISION + 1
@@ -67,6 +67,14 @@ def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored
     with_tries = result(0, path=stored, tries=2, sampling={})
     assert how_to_judge_again(with_tries, []) == "to judge it again, repeat its command with --rejudge"
     assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
+
+
+@pytest.mark.parametrize(("lines", "has_command"), [(1, True), (2, False)])
+def test_there_is_no_command_that_would_judge_other_samples_too(stored: str, lines: int, has_command: bool) -> None:
+    Path("my run.samples.jsonl").write_text("{}\n" * lines)
+    counts = {"outcomes": {"accepted": 1}, "samples": SampleCount(total=1)}
+    old = result(0, path=stored, sampling={}).model_copy(update=counts)
+    assert ("benchmark score" in how_to_judge_again(old, [])) == has_command
 
 
 def test_a_table_of_benchmarks_names_the_cell_and_its_file(stored: str) -> None:
