@@ -64,7 +64,9 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
             continue
         path, first_new = os.fspath(source), len(loaded.results)
         if os.path.isdir(path) and (official_result := swe_bench.read_logs(path)) is not None:
-            loaded.results.append(official_result)
+            if os.path.realpath(path) not in seen:
+                loaded.results.append(official_result)
+            seen.add(os.path.realpath(path))
             continue
         files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
         for file in files:
@@ -138,7 +140,7 @@ def _load_file(path: str, loaded: LoadedResults) -> None:
 
 def _has_sample_lines(path: str) -> bool:
     """Whether a file has a line for each sample. Its name is not enough, since --output takes any name."""
-    return ".jsonl" in os.path.basename(path) and not _starts_like_result(Path(path))
+    return ".jsonl" in os.path.basename(path) and not path.endswith(".json") and not _starts_like_result(Path(path))
 
 
 def _starts_like_result(path: Path) -> bool:

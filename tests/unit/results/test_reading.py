@@ -138,6 +138,11 @@ def test_a_folder(tmp_path: Path) -> None:
     assert load(tmp_path) == ["cycle_9", "cycle_10", "sft"]
 
 
+def test_a_json_file_that_is_named_after_a_file_of_samples_is_a_result(tmp_path: Path) -> None:
+    (tmp_path / "samples.jsonl_results.json").write_text('{"pass_at_k": {"1": 0.5}}')
+    assert load_results([tmp_path]).results[0].pass_at_k == {1: 0.5}
+
+
 def test_a_folder_of_lines_alone(tmp_path: Path) -> None:
     for name in ("a", "b"):
         (tmp_path / f"{name}_results.jsonl").write_text('{"task_id": "p0", "passed": true}\n')

@@ -38,6 +38,12 @@ def test_a_leaderboard_entry_on_its_own_has_a_note_on_its_rate(tmp_path: Path) -
     assert "may be too high" not in "".join(load_results([entry, graded]).notes)
 
 
+def test_a_folder_of_logs_that_is_named_twice_is_read_once(tmp_path: Path) -> None:
+    (tmp_path / "a__b-1").mkdir()
+    (tmp_path / "a__b-1" / REPORT).write_text('{"a__b-1": {"resolved": true}}')
+    assert len(load_results([tmp_path, f"{tmp_path}/"]).results) == 1
+
+
 def test_an_empty_instance_id_is_refused(tmp_path: Path) -> None:
     (tmp_path / "run.json").write_text(json.dumps({"resolved_ids": [""]}))
     with pytest.raises(ResultFileError, match="must be a list of instance ids"):
