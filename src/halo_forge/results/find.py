@@ -193,8 +193,6 @@ def _entries_under(top: Path, *, skip_unreadable: bool = False) -> Iterator[Path
 
 def _may_be_result(path: Path) -> bool:
     """Whether a file that was found in a folder is a result, or a ``NAME_results.jsonl``."""
-    if path.name.endswith(_RUN_JSON):
-        return False
     if not _is_output_of_run(path):  # --output takes any name, so the name only matters for other files
         if path.name.startswith("."):
             return False

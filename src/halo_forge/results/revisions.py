@@ -85,7 +85,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
-    return f"to judge it again, run {command}" + (f", or, if benchmark run made it, {repeat}" if "sampling" in result.run else "")
+    alternative = f", or, if benchmark run made it, {repeat}" if "sampling" in result.run else ""
+    return f"to judge it again, run {command}{alternative}"
 
 
 def _samples_file(result: Result) -> str | None:
