@@ -20,11 +20,12 @@ _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "
 _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
 # Lines that say where and not why: indented or empty ones, "Traceback (…):", "# package", "main.js:1",
-# "case 1 of 3: exit status 1" and "test_a: failed".
+# "a.h:1:2:   required from …", a compiler's warning, "exit status 1" and "test_a: failed".
 _UNINFORMATIVE_LINE = re.compile(
-    r"\s|$|.*[:,]$|# |\S+:\d+$|(case \d+ of \d+: )?(exit status \d+|ended by SIGABRT)$|.*: (failed|did not run)$"
+    r"\s|$|.*[:,]$|# |\S+:\d+($|:   |: warning:)|(exit status \d+|ended by SIGABRT)$|.*: (failed|did not run)$"
 )
-_EXCEPTION = re.compile(r"^\w*Error: .*", re.MULTILINE)  # warnings, or Node's place and source line, may precede it
+_EXCEPTION = re.compile(r"^[\w.]*(?:Error|Exception|StopIteration)(?::.*)?$", re.MULTILINE)  # any output may precede it
+_HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|case \d+ of \d+: )", re.DOTALL)
 
 _REASON_AND_ADVICE = {
     Outcome.NO_CODE: (
@@ -110,6 +111,7 @@ def _more(key: str, own_limit: float | None) -> str:
 
 def _first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
+    detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
     reasons = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
     exception = _EXCEPTION.search(detail)
     return (exception[0] if exception else next(reasons, "")).strip()[:_MAX_REASON_CHARS]
