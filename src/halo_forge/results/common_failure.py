@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
-from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
 _MIN_SHARE = 0.9  # fraction of the judged samples that must fail for the same reason
@@ -26,6 +26,7 @@ _UNINFORMATIVE_LINE = re.compile(
 )
 _EXCEPTION = re.compile(r"^[\w.]*(?:Error|Exception|StopIteration)(?::.*)?$", re.MULTILINE)  # any output may precede it
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|case \d+ of \d+: )", re.DOTALL)
+_GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
 _REASON_AND_ADVICE = {
     Outcome.NO_CODE: (
@@ -41,8 +42,7 @@ _REASON_AND_ADVICE = {
 class _Reason:
     """How often a reason occurred, with an example."""
 
-    advice: str
-    example: str
+    example: tuple[str, str]  # a reason as one sample has it, and its advice
     samples: int = 0
     problems: set[str] = field(default_factory=set)
 
@@ -59,32 +59,37 @@ class FailureReasons:
         reason = next(_reasons(problem, sample, verdict), None)
         if reason is None:
             return
-        example, advice = reason
-        key = _normalized(example, problem.entry_point)
+        key = _normalized(reason[0], problem.entry_point)
         if key not in self._reasons and len(self._reasons) >= _MAX_REASONS:
             return
-        tally = self._reasons.setdefault(key, _Reason(advice, example))
+        tally = self._reasons.setdefault(key, _Reason(reason))
         tally.samples += 1
-        tally.example = min(tally.example, example)  # independent of the order of judging
+        tally.example = min(tally.example, reason)  # independent of the order of judging
         tally.problems.add(problem.id)
 
-    def most_common(self) -> CommonFailure | None:
-        """The reason for which nearly all samples failed, if there is one."""
+    def most_common(self, *, from_file: bool = False) -> CommonFailure | None:
+        """The reason for which nearly all samples failed, if there is one. Samples `from_file` get other advice."""
         top = max(self._reasons.values(), key=lambda reason: reason.samples, default=None)
         min_samples = max(_MIN_SAMPLES, _MIN_SHARE * self._samples)
         if top is None or top.samples < min_samples or len(top.problems) < 2:
             return None
-        return CommonFailure(samples=top.samples, problems=len(top.problems), reason=top.example, advice=top.advice)
+        reason, advice = top.example
+        if from_file and _GENERATION_SETTING.search(advice):
+            advice = "read some answers, and check the prompts and settings with which they were generated"
+        return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
 
 
 def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tuple[str, str]]:
     """Yield (reason, advice) pairs for a failure, best first. Yields nothing if only the model is at fault."""
     outcome, own_tokens = verdict.outcome, problem.sampling.max_tokens
+    is_context_full = Anomaly.CONTEXT_FULL in (sample.anomalies or ())
     if verdict.passed:
         return
     if sample.finish_reason is FinishReason.CONTEXT:
         yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
-    if sample.episode is not None and outcome is Outcome.NO_CODE:
+    if sample.finish_reason in (FinishReason.REFUSED, FinishReason.FILTERED) or is_context_full:
+        yield "the server refused, filtered or cut off the answer", "follow the advice of the caveat about that"
+    if outcome is Outcome.NO_CODE and (sample.episode is not None or verdict.detail.startswith(NO_CHANGE)):
         yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
     if not sample.text or sample.text.isspace():
         yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
@@ -134,12 +139,14 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
         return
     if problem.checker is not None or problem.interactor is not None:  # the expected output does not decide
         return
-    expected_text = problem.cases[verdict.case - 1].expected_output
-    expected, actual = expected_text.casefold().split(), verdict.stdout.casefold().split()
+    case = problem.cases[verdict.case - 1]
+    expected, actual = case.expected_output.casefold().split(), verdict.stdout.casefold().split()
     if not expected:
         return
     if expected == actual:
-        what = "white space" if expected_text.split() == verdict.stdout.split() else "upper and lower case"
+        has_other_case = case.expected_output.split() != verdict.stdout.split()
+        is_case_sensitive = (case.comparison or problem.comparison).case_sensitive
+        what = "upper and lower case" if has_other_case and is_case_sensitive else "white space"
         yield f"the output is right but for {what}", "say in the prompt how to write it, or correct what is expected"
     elif expected in (actual[: len(expected)], actual[-len(expected) :]):  # the output starts or ends with it
         yield "the output has more in it than is expected", "say in the prompt that nothing else is to be printed"

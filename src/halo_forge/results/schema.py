@@ -358,7 +358,7 @@ class Intervals(_ResultModel):
 
 
 class CommonFailure(_ResultModel):
-    """One reason for which nearly all samples failed, across problems and programs. Seldom the model's fault."""
+    """One reason for which nearly all samples failed, across problems. Seldom the model's fault."""
 
     samples: Count
     """samples that failed for this reason"""

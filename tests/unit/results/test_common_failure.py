@@ -9,14 +9,17 @@ import pytest
 from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.schema import CommonFailure
 from halo_forge.types import (
+    Anomaly,
     Case,
     FinishReason,
     Language,
     Outcome,
+    OutputComparison,
     Problem,
     Sample,
     Verdict,
 )
+from halo_forge.types.project import NO_CHANGE
 
 PROBLEMS = [
     Problem(f"p{n}", "p", Language.PYTHON, cases=(Case("", f"Total {n}\n"),), entry_point=f"task_{name}")
@@ -26,13 +29,14 @@ PROBLEMS = [
 
 def found(
     outcome: Outcome, *details: str, text: str = "code", finish: FinishReason = FinishReason.STOP, passed: int = 0,
-    stdout: str | None = None, problems: int = 3,
+    stdout: str | None = None, problems: int = 3, from_file: bool = False, anomalies: tuple[Anomaly, ...] = (),
+    case_sensitive: bool = True,
 ) -> CommonFailure | None:  # fmt: skip
     """What is found in 30 failures of different programs, each detail in its turn, and some that passed."""
     failures = FailureReasons()
     for index in range(30):
-        problem = PROBLEMS[index % problems]
-        sample = Sample(problem.id, index, f"{text} {index}" if text else "", finish_reason=finish)
+        problem = replace(PROBLEMS[index % problems], comparison=OutputComparison(case_sensitive=case_sensitive))
+        sample = Sample(problem.id, index, f"{text} {index}" if text else "", finish_reason=finish, anomalies=anomalies)
         detail = details[index % len(details)] if details else ""
         words = detail.format(entry=problem.entry_point, line=index)
         verdict = Verdict(problem.id, index, outcome, compiled=True, detail=words)
@@ -41,7 +45,7 @@ def found(
         failures.add(problem, sample, verdict)
     for index in range(30, 30 + passed):
         failures.add(PROBLEMS[0], Sample("p0", index, "right"), Verdict("p0", index, Outcome.ACCEPTED, compiled=True))
-    return failures.most_common()
+    return failures.most_common(from_file=from_file)
 
 
 RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.WRONG_ANSWER
@@ -69,6 +73,7 @@ RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.
         (RUNTIME, ["ended by SIGSEGV", "case 1 of 2: ended by SIGSEGV"], "SIGSEGV"),
         (Outcome.TIME_LIMIT, ["used more than 5 s of CPU time"], "ran out of time"),
         (WRONG, ["assert {entry}({line})\nNameError: name '{entry}' is not defined"], "NameError: name 'task_"),
+        (Outcome.NO_CODE, [NO_CHANGE], NO_CHANGE),
         (Outcome.NO_CODE, ["no code in the answer"], "no code"),
     ],
 )
@@ -88,6 +93,18 @@ def test_what_the_sample_says() -> None:
     assert "--max-tokens" in cut.advice
 
 
+def test_samples_from_a_file_get_no_option_that_generates() -> None:
+    for failure in (found(Outcome.NO_CODE, from_file=True), found(COMPILE, "SyntaxError: x", from_file=True)):
+        assert failure is not None
+        assert "--" not in failure.advice
+    assert "--time-limit" in str(found(Outcome.TIME_LIMIT, from_file=True))
+
+
+def test_what_a_server_did_is_not_blamed_on_the_template_or_the_token_limit() -> None:
+    assert "the server" in str(found(Outcome.NO_CODE, text="", finish=FinishReason.REFUSED))
+    assert "the server" in str(found(Outcome.NO_CODE, finish=FinishReason.LENGTH, anomalies=(Anomaly.CONTEXT_FULL,)))
+
+
 @pytest.mark.parametrize(
     ("stdout", "reason"),
     [("total {n}", "upper and lower case"), ("Total\n{n}", "white space"), ("Result: Total {n}", "more in it")],
@@ -96,6 +113,10 @@ def test_output_that_is_nearly_right(stdout: str, reason: str) -> None:
     common = found(WRONG, "line 1: …", stdout=stdout)
     assert common is not None
     assert reason in common.reason
+
+
+def test_case_is_no_reason_where_it_is_ignored() -> None:
+    assert "white space" in str(found(WRONG, stdout="total\n{n}", case_sensitive=False))
 
 
 def test_the_skill_of_a_model_is_no_reason() -> None:
