@@ -1,4 +1,4 @@
-"""Builds a result from judged samples in one pass. Memory use grows with the problems, not with the samples."""
+"""Builds a result from judged samples in one pass. It keeps counts, and no samples, in memory."""
 
 from __future__ import annotations
 
@@ -89,13 +89,13 @@ class Totals:
     judge_revisions: set[int] = field(default_factory=set)
 
     def add(self, judged: JudgedSample) -> None:
-        sample = judged.sample
+        sample, anomalies = judged.sample, judged.sample.anomalies or ()
         self.outcomes[judged.verdict.outcome] += 1
         if judged.verdict.outcome is not Outcome.JUDGE_ERROR:
             self.judge_revisions.add(judged.judge_revision)
         self.usage += sample.usage
-        self.truncated += sample.finish_reason is FinishReason.LENGTH
-        self.estimated += Anomaly.TOKENS_ESTIMATED in (sample.anomalies or ())
+        self.truncated += sample.finish_reason is FinishReason.LENGTH and Anomaly.CONTEXT_FULL not in anomalies
+        self.estimated += Anomaly.TOKENS_ESTIMATED in anomalies
 
     def tokens(self, generation_s: float | None, thinking_cut: int) -> TokenCount:
         usage, completion = self.usage, self.usage.completion
@@ -331,7 +331,7 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
 
 
 def _official_rate(asked: Sequence[_Tally]) -> SweBenchCount | None:
-    """As in the official report, only the very first sample counts, and it has failed if it has no verdict."""
+    """As in the official report, only the first stored sample counts, and it has failed if it has no verdict."""
     resolved = sum(tally.first_passed and tally.first_index < tally.first_unscored_index for tally in asked)
     return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 

@@ -246,6 +246,11 @@ def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() ->
         ]
 
 
+def test_an_answer_that_the_context_cut_has_not_reached_the_token_limit() -> None:
+    cut = all_right(finish_reason=FinishReason.LENGTH, anomalies=(Anomaly.CONTEXT_FULL,))
+    assert result(cut).tokens.truncated == 0
+
+
 def test_several_causes_together_may_explain_a_common_failure() -> None:
     texts = ["<think>\nhm", "```cpp\nint main() {\n" + "int a;\n" * 50, "```cpp\nint main() {"]
     cut = {"outcome": Outcome.NO_CODE, "finish_reason": FinishReason.LENGTH}
