@@ -145,8 +145,8 @@ def _first_download(steps: Sequence[Step]) -> int | None:
 
 
 def _uses_network(call: Call) -> bool:
-    # Only check failed commands: a successful one may just print a source file that contains the error text.
-    if call.exit_code != 0 and call.output and NO_NETWORK.search(call.output):
+    # A successful command may print a source file with the error text, and an agent program reports no exit status.
+    if call.tool is None and call.exit_code != 0 and call.output and NO_NETWORK.search(call.output):
         return True
     command = _HERE_DOCUMENT.sub(r"\g<rest>", call.command)
     return any(word in command for word in _DOWNLOAD_WORDS) and _DOWNLOAD.search(command) is not None

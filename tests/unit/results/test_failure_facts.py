@@ -81,6 +81,7 @@ def test_a_network_error_counts_only_if_the_command_failed() -> None:
     error = "OSError: Network is unreachable"
     assert outline(Call("1", "python fetch.py", error, 1)).facts[Fact.NETWORK]
     assert not outline(Call("1", "cat errors.py", error, 0)).facts[Fact.NETWORK]
+    assert not outline(Call("1", "", error, tool="read", arguments={"path": "errors.py"})).facts[Fact.NETWORK]
 
 
 def test_no_change_and_other_files_exclude_each_other() -> None:
