@@ -17,7 +17,7 @@ from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.results.find import ResultSource, with_unique_names
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import MAX_TRIES, Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.store.identity import join_differences
 
@@ -171,8 +171,8 @@ def side_by_side(
 def _after_tries(
     results: Sequence[Result], tries: int, ks: Sequence[int] | None, metrics: Sequence[Metric]
 ) -> list[Result]:
-    if type(tries) is not int or tries < 1:
-        raise UserError(f"--tries {tries!r} is out of range; give a whole number, 1 or more")
+    if type(tries) is not int or not 1 <= tries <= MAX_TRIES:
+        raise UserError(f"--tries {tries!r} is out of range; give a whole number from 1 to {MAX_TRIES}")
     if metrics or (ks is not None and tuple(ks) != (1,)):
         raise UserError("--tries compares the share of samples that pass within them; leave --k and --metrics out")
     return [AfterTries.of(result, tries) for result in results]

@@ -15,6 +15,7 @@ from fractions import Fraction
 from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
+from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import MAX_TRIES, LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
@@ -50,7 +51,7 @@ def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, 
 class AfterTries(Result):
     """A view of a result for comparisons, in which a sample has passed if any of its tries has. It is never written.
 
-    Metrics that were measured only for the first tries are left out, except the outcomes and the compile rate.
+    Only `problems`, `solved`, `tokens` and `cost.total` cover the later tries. Times and hardware are left out.
     """
 
     first_try: Result
@@ -60,12 +61,12 @@ class AfterTries(Result):
         """The view of `result` after this many tries. Raises `ResultFileError` if a try is missing or all unjudged."""
         path = quote_path(result.path)
         if result.max_tries < tries or result.problems is None:
-            if "sampling" not in result.run:  # scored samples, a file of lines, or another tool's result
+            if "sampling" not in result.run or result.agent or has_completion_prompts(result.run):  # no --tries there
                 raise ResultFileError(f"{path} has only first tries; name a result of benchmark run --tries {tries}")
             try_count = pluralise(result.max_tries, "try", "tries")
             raise ResultFileError(f"{path} has {try_count} a sample; run its command again with --tries {tries}")
         if (counts := counts_after(result.problems, tries)) is None:
-            raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
+            raise ResultFileError(f"{path} has a later try without any verdict; let its run finish, or resume it")
         included_tries = [try_ for number, try_ in result.all_tries.items() if number <= tries]
         if (cost := result.cost) is not None:  # it covers only the first try
             cost = cost.model_copy(update={"total": total([cost.total, *(try_.cost for try_ in included_tries[1:])])})

@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from halo_forge.comparison.checks import obstacles, remarks, setting_differences, token_limits
+from halo_forge.comparison.entry import side_by_side
+from halo_forge.errors import UserError
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
@@ -122,6 +124,15 @@ def test_rates_after_tries_need_the_same_feedback() -> None:
     results = [measured(name, {"tries": 2, "feedback": kind}) for name, kind in (("a", "full"), ("b", "errors"))]
     after = [AfterTries.of(first, 2) for first in results]
     assert (obstacles(after), remarks(after)) == (["feedback: full in a.json, errors in b.json"], [])
+
+
+def test_more_tries_are_advised_only_if_a_run_can_have_them() -> None:
+    with pytest.raises(UserError, match="has only first tries"):
+        AfterTries.of(measured("a", sampling(prompt_style="completion")), 2)
+    with pytest.raises(UserError, match="has only first tries"):
+        AfterTries.of(changed(measured("a"), agent={"episodes": 1}), 2)
+    with pytest.raises(UserError, match="from 1 to 20"):
+        side_by_side([measured("a"), measured("b")], tries=21)
 
 
 def test_token_limits_are_an_obstacle_or_only_a_note() -> None:
