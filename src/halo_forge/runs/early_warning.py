@@ -13,17 +13,18 @@ _MIN_CUT_SHARE = 0.25  # and only if they are at least this fraction of the samp
 
 
 def warn_on_truncated_thinking(
-    generate: Callable[[], Iterator[Sample]], limit: int, listener: Listener
+    generate: Callable[[], Iterator[Sample]], limit: int, listener: Listener, *, is_chat: bool = True
 ) -> Iterator[Sample]:
     """Yield from `generate()`, and tell `listener` once if many samples reach the token `limit` while they think."""
     cut = 0  # the number of samples that were truncated while thinking
+    option = "--think-budget" if is_chat else "--max-tokens"  # a budget needs chat prompts
     has_warned = False
     for seen, sample in enumerate(generate(), 1):
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             has_warned = True
-            what = f"{cut} of the first {seen} samples used up their {limit} tokens while thinking"
-            advice = f"stop with Ctrl-C, and add --think-budget {advised_budget(limit)} --fresh"
+            what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
+            advice = f"stop with Ctrl-C, and add {option} {advised_budget(limit)} --fresh"
             listener(Note(f"{what}, and count as failures; {advice}", alarming=True))
         yield sample
 

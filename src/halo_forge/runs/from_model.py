@@ -50,6 +50,7 @@ from halo_forge.models.registry import (
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.report.plan_text import format_episodes
+from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
@@ -474,7 +475,8 @@ class FromModel:
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
                 limit = longest_answer(judging.problems.problems, self._sampling)
-                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener)
+                is_chat = not has_completion_prompts(self.settings())
+                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=is_chat)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)

@@ -101,7 +101,7 @@ def test_a_plug_in_has_to_declare_the_settings_that_it_applies(monkeypatch: pyte
         open_sampler(replace(request, settings=SamplingSettings(presence_penalty=1.0)))
 
 
-@pytest.mark.parametrize(("cut_every", "told"), [(1, "4 of the first 4 samples"), (3, "4 of the first 10"), (10, None)])
+@pytest.mark.parametrize(("cut_every", "told"), [(1, "4 of the last 4 samples"), (3, "4 of the last 10"), (10, None)])
 def test_cut_thinking_is_told_once_and_early(cut_every: int, told: str | None) -> None:
     texts = ["[THINK]hm" if i % cut_every == 0 else "[THINK]hm[/THINK]x =" for i in range(100)]
     samples = [Sample("p", i, text, finish_reason=FinishReason.LENGTH) for i, text in enumerate(texts)]

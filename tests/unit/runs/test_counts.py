@@ -96,7 +96,7 @@ def test_the_tokens_of_an_episode_are_counted_once(clock: SimpleNamespace) -> No
 
 
 @pytest.mark.parametrize(
-    ("answered", "warned"), [(0, "4 of the first 4"), (12, "4 of the first 16"), (13, "5 of the first 18")]
+    ("answered", "warned"), [(0, "4 of the last 4"), (12, "4 of the last 16"), (13, "5 of the last 18")]
 )
 def test_thinking_that_uses_up_the_tokens_is_reported_once(answered: int, warned: str) -> None:
     cut = replace(SAMPLE, reasoning="Hmm", finish_reason=FinishReason.LENGTH)
@@ -108,8 +108,8 @@ def test_thinking_that_uses_up_the_tokens_is_reported_once(answered: int, warned
 
     assert list(warn_on_truncated_thinking(generate, 64, events)) == samples
     assert events.alarms == [
-        f"{warned} samples used up their 64 tokens while thinking, and count as failures; stop with Ctrl-C, and add "
-        f"--think-budget {advised_budget(64)} --fresh"
+        f"{warned} samples used up their tokens (at most 64) while thinking, and count as failures; stop with Ctrl-C, "
+        f"and add --think-budget {advised_budget(64)} --fresh"
     ]
 
 

@@ -332,5 +332,12 @@ def test_the_early_warning_on_thinking_names_the_problems_own_limit() -> None:
     write_problems("a", max_tokens=9000)
     write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
     (warning,) = run(samples=4)[1].alarms
-    assert "their 9000 tokens" in warning
+    assert "(at most 9000)" in warning
     assert warning.endswith("add --think-budget 18000 --fresh")
+
+
+def test_the_early_warning_advises_no_budget_for_completion_prompts() -> None:
+    write_problems("a")
+    write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
+    (warning,) = run(samples=4, prompt_style="completion")[1].alarms
+    assert warning.endswith("add --max-tokens 8192 --fresh")
