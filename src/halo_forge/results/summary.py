@@ -261,7 +261,7 @@ class Summary:
             common_failure=self._failures.most_common(from_file="sampling" not in run),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
-            judged_by=_judged_by(self._problems),
+            judged_by=judged_by(self._problems),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems=problems,
             run=run,
@@ -336,13 +336,10 @@ def _official_rate(asked: Sequence[_Tally]) -> SweBenchCount | None:
     return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 
 
-def judged_by(problems: Sequence[Problem]) -> str:
+def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
-    return _judged_by([ProblemFacts.of(problem) for problem in problems])
-
-
-def _judged_by(problems: Sequence[ProblemFacts]) -> str:
-    compile_only = sum(not problem.has_tests for problem in problems)
+    facts = (ProblemFacts.of(problem) if isinstance(problem, Problem) else problem for problem in problems)
+    compile_only = sum(not problem.has_tests for problem in facts)
     if compile_only == 0:
         return "tests"
     return "compile" if compile_only == len(problems) else "mixed"
