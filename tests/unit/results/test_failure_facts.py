@@ -66,7 +66,13 @@ def test_repeating_needs_three_equal_steps_in_a_row() -> None:
         ("cat > a <<-EOF\n\ttext\n\tEOF\nnpm install", True),
         ("cat <<EOF > a && pip install -r a\nnumpy\nEOF", True),
         ("grep a <<< text\npip install numpy", True),
+        ("DEBIAN_FRONTEND=noninteractive apt-get install -y git", True),
+        ("if true; then .venv/bin/pip -q install numpy; fi", True),
+        ("timeout 60s pip install numpy", True),
         ("pip install -e .", False),
+        ("pip install -e '.[dev]'", False),
+        ("pip install -e /testbed", False),
+        (r"grep 'conda\|pip install' README", False),
         ("pip list", False),
         ("curl http://localhost:8000", False),
         ("grep -r 'pip install' docs", False),
@@ -81,6 +87,7 @@ def test_a_network_error_counts_only_if_the_command_failed() -> None:
     error = "OSError: Network is unreachable"
     assert outline(Call("1", "python fetch.py", error, 1)).facts[Fact.NETWORK]
     assert not outline(Call("1", "cat errors.py", error, 0)).facts[Fact.NETWORK]
+    assert not outline(Call("1", "", error, tool="read", arguments={"path": "errors.py"})).facts[Fact.NETWORK]
 
 
 def test_no_change_and_other_files_exclude_each_other() -> None:
