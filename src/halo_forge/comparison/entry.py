@@ -18,9 +18,10 @@ from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.results.find import ResultSource, with_unique_names
-from halo_forge.results.schema import MAX_TRIES, Result
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.store.identity import join_differences
+from halo_forge.types.verdict import MAX_TRIES
 
 _MAX_LISTED_OBSTACLES = 6
 

@@ -77,7 +77,7 @@ from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import differences, different_run, read_identity
+from halo_forge.store.identity import differences, different_run
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
@@ -318,7 +318,7 @@ class FromModel:
             return StoredProgress()
         files = RunFiles.of(self.output)
         with store_errors(self.output):
-            kept, settings = peek(files), read_identity(files)
+            kept, settings = peek(files), started_run(files)
             earlier = earlier_problems(files, settings, problems, self._spec)
             refused = stored_samples(files, is_refused) if self._spec.retry_refused else ()
             raises_limit = step_limit.raises_limit(settings, self._spec)
