@@ -30,6 +30,7 @@ MAX_LOSS_FACTOR = 1.5  # a final loss above this multiple of the initial loss co
 _CONVERGED_LOSS = 0.01  # nats; below this loss the gradient may be 0
 _MIN_EXPLODING_NORM = 10.0  # smaller norms always pass, because familiar examples make the median tiny
 _MIN_NORMS_FOR_MEDIAN = 5  # number of norms before their median is meaningful
+_MIXED_STEPS = 200  # the sampler sorts up to 50 batches by length, so this many have each length in both halves
 _MAX_EPOCHS = 10  # limit for extra passes over the same examples that the user did not ask for
 
 
@@ -224,11 +225,14 @@ def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
     """Raise `TrainingError` if a whole training made no step, or if its loss rose."""
     if not steps:
         raise TrainingError("the training made no step; raise --epochs")
-    first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
-    # In a short training, batch noise can exceed `MAX_LOSS_FACTOR`, unless both means cover the same examples.
-    is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
-    if is_comparable and last > max(MAX_LOSS_FACTOR * first, _CONVERGED_LOSS):
-        raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
+    # Other examples can exceed `MAX_LOSS_FACTOR` by chance, and in a part of a pass because they are shorter.
+    if len(steps) < min(2 * pass_steps, max(MIN_STEPS, pass_steps), _MIXED_STEPS):
+        return
+    ends = [loss_start_and_end([step.loss for step in steps], pass_steps)]
+    if pass_steps > 1:  # a pass may end with a single example, which must not decide like a whole batch
+        ends.append(loss_start_and_end([step.loss for step in steps if step.number % pass_steps], pass_steps - 1))
+    if all(last > max(MAX_LOSS_FACTOR * first, _CONVERGED_LOSS) for first, last in ends):
+        raise Diverged("the loss rose from {:.3g} to {:.3g}".format(*ends[0]))
 
 
 def check_step(norms: Sequence[float], loss: float) -> None:

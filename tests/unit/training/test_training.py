@@ -214,7 +214,10 @@ def test_the_loss_at_either_end_does_not_go_by_lengths(losses: list[float], ends
         check_losses(steps_of(losses), 4)
 
 
-@pytest.mark.parametrize(("losses", "pass_steps"), [([1.0] * 4 + [1.6] * 4, 4), ([1.0] * 10 + [1.6] * 10, 20)])
+@pytest.mark.parametrize(
+    ("losses", "pass_steps"),
+    [([1.0] * 4 + [1.6] * 4, 4), ([1.0] * 10 + [1.6] * 10, 20), ([1.0] * 100 + [1.6] * 100, 900), ([1.0, 1.6], 1)],
+)
 def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
     with pytest.raises(TrainingError, match=r"the loss rose from 1 to 1.6$"):
         check_losses(steps_of(losses), pass_steps)
@@ -223,6 +226,14 @@ def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
 
 def test_noise_in_a_loss_near_0_is_no_rise() -> None:
     check_losses(steps_of([0.001] * 4 + [0.002] * 4), 4)
+
+
+def test_shorter_answers_later_in_a_pass_are_no_rise() -> None:
+    check_losses(steps_of([0.4] * 10 + [0.8] * 10), 80)
+
+
+def test_a_hard_example_alone_in_the_last_batch_is_no_rise() -> None:
+    check_losses(steps_of([0.5, 0.3, 0.4, 1.2]), 2)
 
 
 def test_a_few_different_batches_do_not_show_a_rise() -> None:
