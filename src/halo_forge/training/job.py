@@ -126,7 +126,7 @@ class TrainSettings:
         steps_per_pass = self.pass_steps(examples)
         steps_for_epochs = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
         min_steps = min(self.steps, _MAX_EPOCHS * steps_per_pass)
-        return max(steps_for_epochs, min_steps)
+        return max(steps_for_epochs, min_steps, 1)
 
 
 def default_learning_rate(hidden: int) -> float:
@@ -222,9 +222,7 @@ def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float,
 
 
 def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
-    """Raise `TrainingError` if a whole training made no step, or if its loss rose."""
-    if not steps:
-        raise TrainingError("the training made no step; raise --epochs")
+    """Raise `Diverged` if the loss of a whole training rose."""
     # Other examples can exceed `MAX_LOSS_FACTOR` by chance, and in a part of a pass because they are shorter.
     if len(steps) < min(2 * pass_steps, max(MIN_STEPS, pass_steps), _MIXED_STEPS):
         return
