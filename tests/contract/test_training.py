@@ -62,7 +62,7 @@ from safetensors.torch import load_file, save_file
 
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.training.trainer import lora_trainer as train
-from support.small_models import ARCHITECTURES, GREEDY, samples_of, small_model
+from support.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
@@ -441,6 +441,22 @@ def test_other_architectures(kind: str, model_directory: Path, tmp_path: Path) -
     trained(given)
     check_figures(read_figures(given.place / FIGURES))
     assert written(given.place / FINAL_MODEL) == written(given.place / ADAPTER)
+
+
+def other_base(base: Path, model_type: str, **settings: Any) -> Path:
+    """`base` with a tiny model of another architecture in place of its own."""
+    words = json.loads((base / "config.json").read_text())["vocab_size"]
+    config = transformers.AutoConfig.for_model(
+        model_type, vocab_size=words, hidden_size=32, intermediate_size=32, num_hidden_layers=1, **settings
+    )
+    random_weights(config, base)
+    return base
+
+
+def test_a_model_without_attention_learns(base: Path) -> None:
+    given = job(other_base(base, "mamba"), settings=ONE_PASS)
+    trained(given)
+    check_figures(read_figures(given.place / FIGURES))
 
 
 def test_training_goes_on_from_a_trained_model(finished: Job) -> None:

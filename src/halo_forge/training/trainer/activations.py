@@ -24,7 +24,8 @@ def needs_checkpointing(model: Any, sequences: int, length: int, free_bytes: int
     needed = OPTIMISER_COPIES * sum(weights.nbytes for weights in model.parameters() if weights.requires_grad)
     needed += loss_bytes(sequences * length, config.vocab_size)
     if config._attn_implementation == "eager":  # it saves two float32 attention matrices per head
-        needed += 8 * sequences * config.num_hidden_layers * config.num_attention_heads * length**2
+        heads = getattr(config, "num_attention_heads", 0)  # Mamba has none
+        needed += 8 * sequences * config.num_hidden_layers * heads * length**2
     # PEFT adds an adapter to a copy of the experts. If those copies do not fit, even the measurement would not.
     copies = sum(
         layer.get_param().nbytes for layer in model.modules() if isinstance(layer, peft.tuners.lora.ParamWrapper)
