@@ -459,6 +459,13 @@ def test_a_model_without_attention_learns(base: Path) -> None:
     check_figures(read_figures(given.place / FIGURES))
 
 
+def test_a_router_that_extends_a_linear_layer_learns(base: Path) -> None:
+    other_base(base, "phimoe", num_attention_heads=4, num_key_value_heads=2)
+    given = job(base, settings=replace(ONE_PASS, layers=(Layers.ROUTERS,)))
+    trained(given)
+    check_figures(read_figures(given.place / FIGURES))
+
+
 def test_training_goes_on_from_a_trained_model(finished: Job) -> None:
     second = job(finished.place / FINAL_MODEL, "second")
     trained(second)

@@ -96,14 +96,15 @@ def _targets(model: Any) -> Iterator[_Target]:
     for name, module in decoder.named_modules(prefix=prefix):
         parent_name, _, own_name = name.rpartition(".")
         parent = modules[parent_name]
-        if isinstance(module, torch.nn.Linear | Conv1D):
+        is_custom_router = own_name in _ROUTER_NAMES and type(module) is not torch.nn.Linear  # it returns a routing
+        if isinstance(module, torch.nn.Linear | Conv1D) and not is_custom_router:
             if module is not output and not _is_bypassed(own_name, parent):
                 yield _Target(name, _kind_of_linear(name, parent), is_parameter=False)
             continue
         for key, weights in module.named_parameters(recurse=False):
             if weights.ndim == 3 and "Experts" in type(module).__name__:
                 yield _Target(f"{name}.{key}", Layers.EXPERTS, is_parameter=True)
-            elif weights.ndim == 2 and own_name in _ROUTER_NAMES:
+            elif weights.ndim == 2 and is_custom_router:
                 yield _Target(f"{name}.{key}", Layers.ROUTERS, is_parameter=True)
 
 
