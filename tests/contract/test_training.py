@@ -61,6 +61,7 @@ import transformers
 from safetensors.torch import load_file, save_file
 
 from halo_forge.models.transformers.engine import TransformersEngine
+from halo_forge.training.trainer import layers
 from halo_forge.training.trainer import lora_trainer as train
 from support.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
 
@@ -464,6 +465,14 @@ def test_a_router_that_extends_a_linear_layer_learns(base: Path) -> None:
     given = job(base, settings=replace(ONE_PASS, layers=(Layers.ROUTERS,)))
     trained(given)
     check_figures(read_figures(given.place / FIGURES))
+
+
+def test_the_parts_of_an_attention_layer_count_as_attention() -> None:
+    with torch.device("meta"):
+        model = transformers.AutoModelForCausalLM.from_config(
+            transformers.AutoConfig.for_model("deepseek_v32", num_hidden_layers=1)
+        )
+    assert {target.kind for target in layers._targets(model) if ".indexer." in target.name} == {Layers.ATTENTION}
 
 
 def test_training_goes_on_from_a_trained_model(finished: Job) -> None:

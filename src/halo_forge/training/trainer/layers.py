@@ -23,7 +23,7 @@ from halo_forge.training.job import TrainSettings
 
 _ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
-_ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts")
+_ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts", "moe_topk")
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,7 @@ def _kind_of_linear(name: str, parent: Any) -> Layers:
         return Layers.EXPERTS
     if path & _ROUTER_NAMES:
         return Layers.ROUTERS
-    return Layers.ATTENTION if _ATTENTION_CLASS.search(type(parent).__name__) else Layers.MLP
+    return Layers.ATTENTION if "self_attn" in path or _ATTENTION_CLASS.search(type(parent).__name__) else Layers.MLP
 
 
 def _experts_per_token(config: Any) -> int:
