@@ -232,6 +232,11 @@ def test_the_divergence_is_measured_on_answers_only() -> None:
     assert train.checks.checked_examples([conversation]) == [Example((1,), (2, 3))]
 
 
+def test_several_texts_are_checked_although_they_start_with_the_same_token() -> None:
+    texts = [Example((1,), (token, END)) for token in range(5, 11)]
+    assert train.checks.checked_examples(texts) == texts[:4]
+
+
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
     several = [*EXAMPLES, Example((), (1, END)), Example((5,), (6, END, 7, 8, END), masked=((2, 3),))]
     write_examples(tmp_path / "x.jsonl", several)

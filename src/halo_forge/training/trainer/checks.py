@@ -24,8 +24,12 @@ _LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # random inputs for a layer, and the rela
 
 def checked_examples(examples: Sequence[Example]) -> list[Example]:
     """Some examples with the start of their first answer, without the messages that follow it."""
-    answers = {one.prompt: one.answer[: one.masked[0][0]] if one.masked else one.answer for one in examples}
-    return [Example(prompt, answers[prompt][:_POSITIONS]) for prompt in sorted(answers)[:_EXAMPLES]]
+    starts = {}
+    for one in examples:
+        start = (one.answer[: one.masked[0][0]] if one.masked else one.answer)[:_POSITIONS]
+        is_text = len(one.prompt) == 1  # its prompt is only its first token, which many texts share
+        starts[one.prompt + start if is_text else one.prompt] = Example(one.prompt, start)
+    return [starts[key] for key in sorted(starts)[:_EXAMPLES]]
 
 
 def weight_change_norms(model: Any) -> tuple[float, float]:
