@@ -688,6 +688,15 @@ def test_a_process_trains(by_process: Train) -> None:
     assert not (place.root / "tmp.training").exists()
 
 
+@pytest.mark.nightly
+def test_the_learning_rate_is_not_blamed_for_the_first_step(by_process: Train, base: Path) -> None:
+    weights = load_file(base / "model.safetensors")
+    weights["model.embed_tokens.weight"][50] = float("nan")
+    save_file(weights, base / "model.safetensors", metadata={"format": "pt"})
+    with pytest.raises(TrainingError, match=r"step 1 is nan, although no weight has changed yet$"):
+        by_process(SETTINGS, EXAMPLES)
+
+
 @pytest.mark.parametrize(
     ("settings", "examples", "said"),
     [

@@ -63,7 +63,7 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
             return
         check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
     except Diverged as error:
-        if job.trial:  # its only step came before any change of the weights
+        if len(trainer.steps) == 1:  # the first gradient is that of the base model
             raise TrainingError(f"{error}, although no weight has changed yet") from error
         raise TrainingError(f"{error}; lower --learning-rate, which was {trainer.learning_rate:.2g}") from error
     figures = trainer.compare_and_save()
