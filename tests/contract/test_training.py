@@ -677,7 +677,8 @@ def by_process(base: Path) -> Train:
     return do
 
 
-def test_a_process_trains(by_process: Train) -> None:
+def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RANK", "1")  # as a cluster sets it, for a machine
     place, watcher = by_process(SETTINGS, EXAMPLES)
     assert [step.number for step, _ in watcher.steps] == list(range(1, 31))
     assert {steps for _, steps in watcher.steps} == {30}

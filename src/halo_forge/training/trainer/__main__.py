@@ -27,7 +27,7 @@ with gc_paused():
     import torch
     import transformers
 
-    from halo_forge.training.trainer.lora_trainer import LoraTrainer, ReportProgress
+    from halo_forge.training.trainer.lora_trainer import LOCAL_RANK, LoraTrainer, ReportProgress
 
     gc.freeze()  # later collections, and the one at exit, skip the libraries' objects
 
@@ -59,7 +59,7 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
     trainer = LoraTrainer(job, report_progress)
     try:
         trainer.train()
-        if not _is_rank_zero():
+        if LOCAL_RANK != 0:
             return
         check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
     except Diverged as error:
@@ -73,11 +73,6 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
     job.write_figures(figures)
 
 
-def _is_rank_zero() -> bool:
-    """Whether this is the main process, the only one that reports steps and saves."""
-    return int(os.environ.get("RANK", "0")) == 0
-
-
 def _open_message_channel() -> ReportProgress:
     """The function that sends messages to the parent process. Redirects the libraries' output to standard error."""
     out = os.fdopen(os.dup(1), "w")
@@ -85,7 +80,7 @@ def _open_message_channel() -> ReportProgress:
 
     def report_progress(**message: object) -> None:
         has_failed = "failed" in message or "out_of_memory" in message
-        if _is_rank_zero() or has_failed:  # the launcher kills all ranks when one fails
+        if LOCAL_RANK == 0 or has_failed:  # the launcher kills all ranks when one fails
             print(json.dumps(message), file=out, flush=True)
 
     return report_progress

@@ -67,6 +67,7 @@ from halo_forge.training.trainer.end_token import end_replacements
 from halo_forge.training.trainer.layers import with_new_adapter
 from halo_forge.training.trainer.speed import measure_speeds
 
+LOCAL_RANK = int(os.environ.get("LOCAL_RANK", "0"))  # only process 0 reports steps and saves
 _TRIAL_LEARNING_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
 _OPTIONS = {field.name for field in fields(trl.SFTConfig)}
@@ -99,7 +100,7 @@ class LoraTrainer:
         if job.processes > max(1, gpus):
             raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
         if self.device == "cuda":
-            torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", "0")))  # each process has its own GPU
+            torch.cuda.set_device(LOCAL_RANK)  # each process has its own GPU
         self.settings = replace(job.settings, seed=job.settings.seed % SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
         base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
@@ -114,7 +115,7 @@ class LoraTrainer:
         self._resumed = self._compatible_checkpoint()
         self._uses_checkpointing: bool | None = None
         self._speeds: Speeds | None = None
-        if int(os.environ.get("RANK", "0")) == 0:  # a stale checkpoint would look complete while TRL overwrites it
+        if LOCAL_RANK == 0:  # a stale checkpoint would look complete while TRL overwrites it
             self._checkpoints.remove_all_but(self._resumed)
         self.pass_steps = self.settings.pass_steps(len(self.examples))
         report_step = (lambda **_: None) if job.trial else report_progress
