@@ -61,8 +61,9 @@ import transformers
 from safetensors.torch import load_file, save_file
 
 from halo_forge.models.transformers.engine import TransformersEngine
+from halo_forge.training.trainer import layers
 from halo_forge.training.trainer import lora_trainer as train
-from support.small_models import ARCHITECTURES, GREEDY, samples_of, small_model
+from support.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
@@ -229,6 +230,11 @@ def test_an_answer_ends_with_the_token_that_only_the_template_names(small_direct
 def test_the_divergence_is_measured_on_answers_only() -> None:
     conversation = Example((1,), (2, 3, 4, 5), masked=((2, 3),))
     assert train.checks.checked_examples([conversation]) == [Example((1,), (2, 3))]
+
+
+def test_several_texts_are_checked_although_they_start_with_the_same_token() -> None:
+    texts = [Example((1,), (token, END)) for token in range(5, 11)]
+    assert train.checks.checked_examples(texts) == texts[:4]
 
 
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
@@ -443,6 +449,37 @@ def test_other_architectures(kind: str, model_directory: Path, tmp_path: Path) -
     assert written(given.place / FINAL_MODEL) == written(given.place / ADAPTER)
 
 
+def other_base(base: Path, model_type: str, **settings: Any) -> Path:
+    """`base` with a tiny model of another architecture in place of its own."""
+    words = json.loads((base / "config.json").read_text())["vocab_size"]
+    config = transformers.AutoConfig.for_model(
+        model_type, vocab_size=words, hidden_size=32, intermediate_size=32, num_hidden_layers=1, **settings
+    )
+    random_weights(config, base)
+    return base
+
+
+def test_a_model_without_attention_learns(base: Path) -> None:
+    given = job(other_base(base, "mamba"), settings=ONE_PASS)
+    trained(given)
+    check_figures(read_figures(given.place / FIGURES))
+
+
+def test_a_router_that_extends_a_linear_layer_learns(base: Path) -> None:
+    other_base(base, "phimoe", num_attention_heads=4, num_key_value_heads=2)
+    given = job(base, settings=replace(ONE_PASS, layers=(Layers.ROUTERS,)))
+    trained(given)
+    check_figures(read_figures(given.place / FIGURES))
+
+
+def test_the_parts_of_an_attention_layer_count_as_attention() -> None:
+    with torch.device("meta"):
+        model = transformers.AutoModelForCausalLM.from_config(
+            transformers.AutoConfig.for_model("deepseek_v32", num_hidden_layers=1)
+        )
+    assert {target.kind for target in layers._targets(model) if ".indexer." in target.name} == {Layers.ATTENTION}
+
+
 def test_training_goes_on_from_a_trained_model(finished: Job) -> None:
     second = job(finished.place / FINAL_MODEL, "second")
     trained(second)
@@ -640,7 +677,8 @@ def by_process(base: Path) -> Train:
     return do
 
 
-def test_a_process_trains(by_process: Train) -> None:
+def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RANK", "1")  # as a cluster sets it, for a machine
     place, watcher = by_process(SETTINGS, EXAMPLES)
     assert [step.number for step, _ in watcher.steps] == list(range(1, 31))
     assert {steps for _, steps in watcher.steps} == {30}
@@ -649,6 +687,15 @@ def test_a_process_trains(by_process: Train) -> None:
     assert watcher.stages == ["starting the trainer", "training", "comparing with the base", "merging", "ended"]
     assert written(place.final_model) == written(place.adapter)
     assert not (place.root / "tmp.training").exists()
+
+
+@pytest.mark.nightly
+def test_the_learning_rate_is_not_blamed_for_the_first_step(by_process: Train, base: Path) -> None:
+    weights = load_file(base / "model.safetensors")
+    weights["model.embed_tokens.weight"][50] = float("nan")
+    save_file(weights, base / "model.safetensors", metadata={"format": "pt"})
+    with pytest.raises(TrainingError, match=r"step 1 is nan, although no weight has changed yet$"):
+        by_process(SETTINGS, EXAMPLES)
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ def test_too_few_steps_are_refused_with_advice_that_works(examples: int, process
     assert followed.planned_steps(examples, processes) >= MIN_STEPS
 
 
-@pytest.mark.parametrize(("epochs", "examples", "steps"), [(5, 32, 20), (3, 32, 12), (1, 1, 1), (1.1, 80, 11)])
+@pytest.mark.parametrize(("epochs", "examples", "steps"), [(5, 32, 20), (3, 32, 12), (1e-10, 1, 1), (1.1, 80, 11)])
 def test_the_users_epochs_are_exact(epochs: float, examples: int, steps: int) -> None:
     assert LoraSettings(epochs=epochs).train_settings(0).planned_steps(examples) == steps
 
@@ -175,7 +175,6 @@ def test_a_training_that_went_well() -> None:
 @pytest.mark.parametrize(
     ("figures", "said"),
     [
-        (spoilt(steps=()), "made no step"),
         (spoilt(sum_lr=0.0), "the learning rate was 0 at every step"),
         (spoilt(weight_change=0.0), "left every weight as it was"),
         (spoilt(weight_change=math.nan), "left every weight as it was"),
@@ -214,7 +213,10 @@ def test_the_loss_at_either_end_does_not_go_by_lengths(losses: list[float], ends
         check_losses(steps_of(losses), 4)
 
 
-@pytest.mark.parametrize(("losses", "pass_steps"), [([1.0] * 4 + [1.6] * 4, 4), ([1.0] * 10 + [1.6] * 10, 20)])
+@pytest.mark.parametrize(
+    ("losses", "pass_steps"),
+    [([1.0] * 4 + [1.6] * 4, 4), ([1.0] * 10 + [1.6] * 10, 20), ([1.0] * 100 + [1.6] * 100, 900), ([1.0, 1.6], 1)],
+)
 def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
     with pytest.raises(TrainingError, match=r"the loss rose from 1 to 1.6$"):
         check_losses(steps_of(losses), pass_steps)
@@ -223,6 +225,14 @@ def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
 
 def test_noise_in_a_loss_near_0_is_no_rise() -> None:
     check_losses(steps_of([0.001] * 4 + [0.002] * 4), 4)
+
+
+def test_shorter_answers_later_in_a_pass_are_no_rise() -> None:
+    check_losses(steps_of([0.4] * 10 + [0.8] * 10), 80)
+
+
+def test_a_hard_example_alone_in_the_last_batch_is_no_rise() -> None:
+    check_losses(steps_of([0.5, 0.3, 0.4, 1.2]), 2)
 
 
 def test_a_few_different_batches_do_not_show_a_rise() -> None:

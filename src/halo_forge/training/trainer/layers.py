@@ -23,7 +23,7 @@ from halo_forge.training.job import TrainSettings
 
 _ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
-_ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts")
+_ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts", "moe_topk")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,14 +96,15 @@ def _targets(model: Any) -> Iterator[_Target]:
     for name, module in decoder.named_modules(prefix=prefix):
         parent_name, _, own_name = name.rpartition(".")
         parent = modules[parent_name]
-        if isinstance(module, torch.nn.Linear | Conv1D):
+        is_custom_router = own_name in _ROUTER_NAMES and type(module) is not torch.nn.Linear  # it returns a routing
+        if isinstance(module, torch.nn.Linear | Conv1D) and not is_custom_router:
             if module is not output and not _is_bypassed(own_name, parent):
                 yield _Target(name, _kind_of_linear(name, parent), is_parameter=False)
             continue
         for key, weights in module.named_parameters(recurse=False):
             if weights.ndim == 3 and "Experts" in type(module).__name__:
                 yield _Target(f"{name}.{key}", Layers.EXPERTS, is_parameter=True)
-            elif weights.ndim == 2 and own_name in _ROUTER_NAMES:
+            elif weights.ndim == 2 and is_custom_router:
                 yield _Target(f"{name}.{key}", Layers.ROUTERS, is_parameter=True)
 
 
@@ -119,7 +120,7 @@ def _kind_of_linear(name: str, parent: Any) -> Layers:
         return Layers.EXPERTS
     if path & _ROUTER_NAMES:
         return Layers.ROUTERS
-    return Layers.ATTENTION if _ATTENTION_CLASS.search(type(parent).__name__) else Layers.MLP
+    return Layers.ATTENTION if "self_attn" in path or _ATTENTION_CLASS.search(type(parent).__name__) else Layers.MLP
 
 
 def _experts_per_token(config: Any) -> int:
