@@ -154,7 +154,7 @@ def _starts_like_result(path: Path) -> bool:
 
 def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
-    files = [entry for entry in _entries_under(Path(path)) if not entry.is_dir()]
+    files = [entry for entry in entries_under(Path(path)) if not entry.is_dir()]
     results = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results
@@ -172,16 +172,16 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     return sorted(results, key=natural_sort_key)
 
 
-def _entries_under(top: Path, *, skip_unreadable: bool = False) -> Iterator[Path]:
+def entries_under(top: Path, *, skip_unreadable: bool = False, depth: int = _MAX_DEPTH) -> Iterator[Path]:
     """The files and folders under `top`, breadth first. Hidden folders are not searched."""
     folders = [top]
-    for _ in range(_MAX_DEPTH + 1):
+    for _ in range(depth + 1):
         parents, folders = folders, []
         for parent in parents:
             try:
                 with os.scandir(parent) as entries:
                     for entry in entries:
-                        if entry.is_dir() and not entry.name.startswith("."):
+                        if os.path.isdir(entry) and not entry.name.startswith("."):
                             folders.append(Path(entry.path))
                         yield Path(entry.path)
             except OSError as error:
@@ -216,7 +216,7 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
     """
     loaded_paths = {os.path.realpath(result.path) for result in results}
     folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
-    below = (file for top in folders for file in _entries_under(top, skip_unreadable=True) if file.parent != top)
+    below = (file for top in folders for file in entries_under(top, skip_unreadable=True) if file.parent != top)
     by_real_path = {
         os.path.realpath(file): str(file)
         for file in islice(below, _MAX_ENTRIES)

@@ -100,6 +100,16 @@ def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:
     assert next(sources._candidate_sets(measured, "mbcpp-one-example-train"), None) == "mbcpp:one-example-train"
 
 
+def test_an_export_does_not_blame_a_folder_with_the_name_of_its_set(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "results/mine").mkdir(parents=True)
+    monkeypatch.chdir(tmp_path)
+    measured = result("results/run", [(1, 1)], {"problems": {"name": "mine"}})
+    with pytest.raises(UserError, match=r"found no set mine .*; give the --prompts"):
+        sources._problems_of(measured, ["a"], ExportSpec(sources=["run.json"], output="x.jsonl"), ignore)
+
+
 def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:
     def first_candidate(prompts: str, **problems: str) -> str:
         measured = result(str(tmp_path / "run"), [(1, 1)], {"prompts": prompts, "problems": problems})

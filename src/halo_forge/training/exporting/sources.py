@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
@@ -24,6 +24,7 @@ from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
+from halo_forge.results.find import entries_under
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of
@@ -37,7 +38,7 @@ from halo_forge.training.plan import RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
-_MAX_SEARCHED_ENTRIES = 50_000
+_MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp:train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
 
@@ -89,15 +90,18 @@ def _check_exportable(result: Result) -> None:
 def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Listener) -> ProblemSet:
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
     name = str(result.setting("problems", "name"))
+    named = list(_candidate_sets(result, name)) if spec.prompts is None else [str(spec.prompts)]
+    found = _files_named(name, Path(result.path)) if spec.prompts is None else ()
     failure: UserError | None = None
-    for prompts in _candidate_sets(result, name) if spec.prompts is None else [str(spec.prompts)]:
+    for prompts in chain(named, found):
         try:
             problem_set = _load_matching(result, prompts, ids)
         except UserError as error:
-            failure = failure or error
+            if prompts in named:  # a file that only has the same name may be anything
+                failure = failure or error
         else:
             return exportable_problems(prompts, problem_set, Path(result.path), spec, listener)
-    raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
+    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {_ADVICE}")
 
 
 def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
@@ -115,7 +119,7 @@ def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
 
 
 def _candidate_sets(result: Result, name: str) -> Iterator[str]:
-    """What ``--prompts`` may have been for a set of this name. The file or the result may have moved since."""
+    """What ``--prompts`` may have been for a set of this name."""
     recorded = os.path.expanduser(str(result.setting("prompts") or ""))  # earlier versions stored only the name
     is_fetched = result.setting("problems", "revision") is not None  # a missing file must not be sought on the hub
     if recorded and (is_fetched or os.path.exists(recorded)):
@@ -124,21 +128,15 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
         yield f"{match[1]}:{match[2]}"
     known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names(), *TRAINING_SETS, *TRAINING_SETS.values())
     yield from (prompts for prompts in known if _name_of_known_set(prompts) == name)
-    folder = Path(result.path).absolute().parent
+
+
+def _files_named(name: str, result: Path) -> Iterator[str]:
+    """The files and folders that would give a set this name. The set or the result may have moved since the run."""
+    folder = result.absolute().parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
-        for path in islice(_entries_below(top), _MAX_SEARCHED_ENTRIES):
-            if name in (set_name(path.name), set_name(stem(path.name))) and path != Path(result.path).absolute():
+        for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
+            if name in (set_name(path.name), set_name(stem(path.name))):
                 yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
-
-
-def _entries_below(top: Path) -> Iterator[Path]:
-    """The files and folders below `top`, nearest first, without hidden ones."""
-    folders = [top]
-    for folder in folders:  # the list grows meanwhile
-        with suppress(OSError):
-            entries = sorted(path for path in folder.iterdir() if not path.name.startswith("."))
-            yield from entries
-            folders.extend(path for path in entries if os.path.isdir(path))
 
 
 def _name_of_known_set(prompts: str) -> str:
