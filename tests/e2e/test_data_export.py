@@ -98,9 +98,13 @@ def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
 
 def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:
     for samples in ("2", "1"):
-        assert ran(*RUN[:-1], samples, "-o", "fewer.json").status == 0
-    summary = exported(ran, "fewer.jsonl", "fewer.json")
+        assert ran(*RUN[:-1], samples, "-o", "raft/cycle_1/samples.json").status == 0
+    summary = exported(ran, "fewer.jsonl", "raft/cycle_1")
     assert summary["dropped"] == {"failed": 1, "stored, but not counted in its result": 2}
+
+    ran.write("raft/plan.json", {"test": []})  # now they are the later rounds of a cycle
+    summary = exported(ran, "fewer.jsonl", "raft/cycle_1")
+    assert (summary["kept"], summary["dropped"]) == ({"accepted": 2}, {"failed": 2})
 
 
 def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:

@@ -26,6 +26,7 @@ from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.sources import ResultSource
+from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, Turn
 from halo_forge.types.episode import AgentFormat, Ending, Episode
@@ -88,7 +89,7 @@ class SampleIndex:
             raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
 
     def add(self, source: ResultSource, allowed_hashes: Container[str], cancel: threading.Event) -> None:
-        """Add all tries of the samples that a result counts. Raises `ResultFileError` if its files hold others."""
+        """Add all tries of a result's samples. Raises `ResultFileError` if its files hold those of another run."""
         system_prompt = source.result.setting("sampling", "system_prompt")
         revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
         style = PromptStyle(source.result.setting("model", "prompt_style") or PromptStyle.AUTO)
@@ -104,6 +105,9 @@ class SampleIndex:
         result = source.result
         files = RunFiles.of(Path(result.path))
         hashes = {problem.id: problem.hash for problem in source.problem_set.problems}
+        # The result of a RAFT cycle counts only its first round, but the cycle trains on all rounds.
+        folder = files.result.parent.resolve()
+        is_cycle = files.result.name == CyclePaths(folder).samples.name and RunPaths(folder.parent).plan.exists()
         scope = Scope(hashes, result.setting("samples"))
         first_tries = (judged for judged in read_samples_file(files.samples) if judged.sample.problem_id in hashes)
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
@@ -111,10 +115,10 @@ class SampleIndex:
             if cancel.is_set():
                 raise Cancelled("stopped")
             sample = replace(judged.sample, token_ids=None)
-            if not scope.has(sample.key):
-                self._dropped["stored, but not counted in its result"] += 1  # such as the later rounds of a RAFT cycle
+            if not scope.has(sample.key) and not is_cycle:
+                self._dropped["stored, but not counted in its result"] += 1  # an earlier command asked for more
                 continue
-            if attempt == 1:
+            if attempt == 1 and scope.has(sample.key):
                 scores[sample.problem_id, judged.verdict.score] += 1
             if hashes[sample.problem_id] not in allowed_hashes:
                 self._dropped["of a problem whose pass can be forged"] += 1
