@@ -94,6 +94,7 @@ def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: Comman
 def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
     (ran.directory / "ids.txt").write_text("ADD \nof another result\n")
     assert exported(ran, "only.jsonl", "run.json", "--only", "ids.txt")["kept"] == {"accepted": 2}
+    assert ran.lines("only.jsonl")[0].keys() == {"messages", "problem_id"}  # only `neg` has a failed try to mark
 
 
 def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:
@@ -108,11 +109,12 @@ def test_stored_samples_that_the_result_does_not_count_are_reported(ran: Command
 
 
 def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:
-    (source,) = load_sources(ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl"), print)
+    spec = ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl", format="kto")
+    (source,) = load_sources(spec, print)
     (add, neg), dropped = source.problem_set.problems, Counter[str]()
-    with SampleIndex(tmp_path / "samples.sqlite", 0, dropped) as index:
+    with SampleIndex(tmp_path / "samples.sqlite", spec, dropped) as index:
         index.add(source, {add.hash}, threading.Event())
-        assert (index.select(neg, "kto", 4), dropped) == ([], {"of a problem whose pass can be forged": 10})
+        assert (index.select(neg), dropped["of a problem whose pass can be forged"]) == ([], 10)
 
 
 def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:

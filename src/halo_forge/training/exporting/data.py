@@ -63,22 +63,20 @@ def _rows_of_results(
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         what = f"{untested} of {len(problems)} problems have no tests"
         listener(Note(f"warning: {what}, so any answer that compiles passes"))
-    with SampleIndex(folder / "samples.sqlite", spec.seed, dropped) as index:
+    with SampleIndex(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
         if index.without_finish_reason:
             what = "the results do not say whether the answer was cut off; they count as complete"
             listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
-        if index.without_requests and spec.format == "sft":
+        if index.without_requests:
             what = f"an earlier version stored {pluralise(index.without_requests, 'episode')} of an agent program"
             why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
             listener(Note(f"warning: {what} without the requests, so {why}"))
-        has_passed_later = any(later.passed for source in sources for later in source.result.later_tries.values())
-        has_context = index.has_context or has_passed_later  # whether any row has replies that must not be learned
         for problem in problems:
-            answers = index.select(problem, spec.format, spec.per_problem)
+            answers = index.select(problem)
             if spec.format == "sft":
-                yield from rows.sft(answers, has_context=has_context, has_tools=index.has_tools)
+                yield from rows.sft(answers, has_context=index.has_context, has_tools=index.has_tools)
             elif spec.format == "pairs":
                 yield from rows.pairs(answers, dropped)
             else:

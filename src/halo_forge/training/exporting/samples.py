@@ -26,20 +26,21 @@ from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.sources import ResultSource
+from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, Turn
-from halo_forge.types.episode import AgentFormat, Ending, Episode
+from halo_forge.types.episode import Ending
 from halo_forge.version import PROMPT_REVISION
 
 _SCHEMA = """
 PRAGMA journal_mode = OFF;
 PRAGMA synchronous = OFF;
-CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, rank BLOB, data BLOB);
+CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, rank BLOB, usable INTEGER, data BLOB);
 CREATE INDEX in_order ON samples (problem, try, rank);
 CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
-_SAMPLES_SQL = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
+_SAMPLES_SQL = "SELECT result, sample, try, data FROM samples WHERE problem = ? AND usable ORDER BY try, rank"
 _TRIES_SQL = "SELECT try, data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try <= ? ORDER BY try"
 
 
@@ -62,19 +63,19 @@ class SampleIndex:
     """The samples of some results, on disk and sorted by problem. Those that it leaves out are counted in `dropped`.
 
     Attributes:
-        without_finish_reason: the number of samples with an unknown finish reason, such as imported ones.
-        has_tools: whether an episode among them has tool calls.
-        has_context: whether an accepted episode among them has replies that are not to be learned.
-        without_requests: the number of accepted episodes of agent programs that an earlier version stored.
+        without_finish_reason: the number of usable samples with an unknown finish reason, such as imported ones.
+        has_tools: whether a usable episode has tools.
+        has_context: whether a usable sample has replies that are not to be learned.
+        without_requests: the number of usable episodes of agent programs that an earlier version stored.
     """
 
-    def __init__(self, path: Path, seed: int, dropped: Counter[str]) -> None:
+    def __init__(self, path: Path, spec: ExportSpec, dropped: Counter[str]) -> None:
         self.without_finish_reason = 0
         self.has_tools = False
         self.has_context = False
         self.without_requests = 0
         self._path = path
-        self._seed = seed
+        self._spec = spec
         self._dropped = dropped
         self._prompting: list[SamplingSettings] = []  # by result
         self._database = sqlite3.connect(path)
@@ -96,7 +97,7 @@ class SampleIndex:
         prompting = SamplingSettings(system_prompt=system_prompt, prompt_revision=revision, prompt_style=style)
         self._prompting.append(prompting)
         rows = self._rows(source, len(self._prompting) - 1, allowed_hashes, cancel)
-        self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
+        self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
     def _rows(
         self, source: ResultSource, number: int, allowed_hashes: Container[str], cancel: threading.Event
@@ -104,12 +105,12 @@ class SampleIndex:
         """A row of the table for each try in `source`, which is the result with this `number`."""
         result = source.result
         files = RunFiles.of(Path(result.path))
-        hashes = {problem.id: problem.hash for problem in source.problem_set.problems}
+        problems = {problem.id: problem for problem in source.problem_set.problems}
         # The result of a RAFT cycle counts only its first round, but the cycle trains on all rounds.
         folder = files.result.parent.resolve()
         is_cycle = files.result.name == CyclePaths(folder).samples.name and RunPaths(folder.parent).plan.exists()
-        scope = Scope(hashes, result.setting("samples"))
-        first_tries = (judged for judged in read_samples_file(files.samples) if judged.sample.problem_id in hashes)
+        scope = Scope(problems, result.setting("samples"))
+        first_tries = (judged for judged in read_samples_file(files.samples) if judged.sample.problem_id in problems)
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
             if cancel.is_set():
@@ -120,44 +121,50 @@ class SampleIndex:
                 continue
             if attempt == 1 and scope.has(sample.key):
                 scores[sample.problem_id, judged.verdict.score] += 1
-            if hashes[sample.problem_id] not in allowed_hashes:
+            if (problem := problems[sample.problem_id]).hash not in allowed_hashes:
                 self._dropped["of a problem whose pass can be forged"] += 1
                 continue
 
-            self.without_finish_reason += sample.finish_reason is FinishReason.UNKNOWN
-            if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
-                self.has_tools = True
-            if sample.episode is not None and judged.verdict.passed:
-                self.without_requests += sample.episode.lacks_requests
-                self.has_context = self.has_context or _has_context(sample.episode)
+            reason = _why_unusable(problem, judged, attempt, self._spec.format)
+            if reason is None:
+                self._describe(sample, attempt)
+            else:
+                self._dropped[str(reason)] += 1  # but it is stored, because a later try has it in its prompt
             # The result's number stands in for the cycle, so that samples of different results get different ranks.
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
-            rank = random_key(candidate, self._seed)
+            rank = random_key(candidate, self._spec.seed)
             data = pickle.dumps(replace(judged, sample=sample))
-            yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, data
+            yield problem.hash, number, str(sample.index), attempt, rank, reason is None, data
 
         # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced file of samples.
         counts = result.problems or {}
-        for name in hashes:
+        for name in problems:
             passed = counts[name].c
             failed = counts[name].n - passed
             if scores[name, 1] != passed or scores[name, 0] != failed:
                 raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
 
-    def select(self, problem: Problem, export_format: str, cap: int) -> list[SelectedSample]:
-        """At most `cap` accepted answers to a problem, and as many failed ones if `export_format` uses them.
+    def _describe(self, sample: Sample, attempt: int) -> None:
+        """Update the attributes with a usable sample."""
+        self.without_finish_reason += sample.finish_reason is FinishReason.UNKNOWN
+        self.has_context |= attempt > 1
+        if sample.episode is None:
+            return
+        self.without_requests += sample.episode.lacks_requests
+        for conversation in episode_conversations(sample.episode):
+            self.has_tools |= bool(conversation.tools)
+            context = conversation.messages[: conversation.answers[0]]  # it may have a program's few-shot example
+            self.has_context |= any(message["role"] == "assistant" for message in context)
 
-        First tries have priority.
-        """
-        duplicates = DuplicateFilter(cap)
+    def select(self, problem: Problem) -> list[SelectedSample]:
+        """At most ``--per-problem`` accepted answers to a problem, and as many failed ones. First tries come first."""
+        duplicates = DuplicateFilter(self._spec.per_problem)
         kept = []
         for result, index, attempt, data in self._database.execute(_SAMPLES_SQL, [problem.hash]):
             judged: JudgedSample = pickle.loads(data)
             sample, passed = judged.sample, judged.verdict.passed
-            reason = _why_unusable(problem, judged, attempt, export_format)
-            if reason is None:
-                prompted_problem = problem.in_try(self._history(problem, result, index, attempt))
-                reason = duplicates.drops(problem.id, _program_digest(prompted_problem, sample), group=passed)
+            prompted_problem = problem.in_try(self._history(problem, result, index, attempt))
+            reason = duplicates.drops(problem.id, _program_digest(prompted_problem, sample), group=passed)
             if reason is None:
                 kept.append(SelectedSample(prompted_problem, sample, passed, self._prompting[result]))
             else:
@@ -169,14 +176,6 @@ class SampleIndex:
         rows = self._database.execute(_TRIES_SQL, [problem.hash, result, index, attempt])
         *_, (history, _) = with_histories((number, pickle.loads(data)) for number, data in rows)
         return history
-
-
-def _has_context(episode: Episode) -> bool:
-    """Whether the model's replies occur before the first one that is learned, as in a program's few-shot example."""
-    for conversation in episode_conversations(episode):
-        if any(message["role"] == "assistant" for message in conversation.messages[: conversation.answers[0]]):
-            return True
-    return False
 
 
 def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_format: str) -> str | None:
