@@ -6,7 +6,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
-from halo_forge.training.exporting.samples import SelectedSample, _why_unusable
+from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
@@ -15,6 +15,12 @@ def test_an_answer_that_was_stopped_after_its_code_is_whole(finish: FinishReason
     sample = Sample("p", 0, "```python\nprint(1)\n```", finish_reason=finish)
     judged = JudgedSample(sample, Verdict("p", 0, Outcome.ACCEPTED, True), Times())
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "sft") == reason
+
+
+def test_answers_without_code_are_not_the_same_program() -> None:
+    problem = Problem("p", "Print 1.", Language.PYTHON)
+    texts = ("I cannot do that.", "Sorry, but no.", "Sorry, but no.")
+    assert len({_program_digest(problem, Sample("p", 0, text)) for text in texts}) == 2
 
 
 def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = PromptStyle.COMPLETION) -> str:

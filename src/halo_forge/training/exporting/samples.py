@@ -203,5 +203,5 @@ def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_f
 
 
 def _program_digest(problem: Problem, sample: Sample) -> bytes:
-    """Identifies a sample's program. Two episodes are the same if they end with the same patch."""
-    return hashlib.sha256(repr(normalised_program(problem, sample)).encode()).digest()
+    """Identifies a sample's program, or its text if it has none. An episode's program is its patch."""
+    return hashlib.sha256(ascii(normalised_program(problem, sample) or sample.text).encode()).digest()
