@@ -33,8 +33,17 @@ def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
     problem, code = Problem("p", "Write one().", Language.PYTHON), "def one():\n    return 1\n"
     assert written(problem, code, SampleForm.SOLUTION) == f"```python\n{code}```"
     assert written(problem, code, SampleForm.SOLUTION, PromptStyle.CHAT) == code
+    assert written(problem, f"{code}<|endoftext|>", SampleForm.SOLUTION) == f"```python\n{code}```"
     for answer in (f"```python\n{code}```", f"Here is the function that you need:\n\n{code}"):
         assert written(problem, answer, SampleForm.SOLUTION) == answer
+
+
+@pytest.mark.parametrize("margins", [(4, 4), (0, 4), (3, 4), (0, 0), (2, 2)])
+def test_a_body_gets_the_indentation_that_it_was_judged_with(margins: tuple[int, int]) -> None:
+    prompt = "def one():\n    'One.'\n"
+    problem = Problem("p", prompt, Language.PYTHON, tests="assert one() == 1", prompt_is_code=True)
+    body = f"{' ' * margins[0]}x = 1\n{' ' * margins[1]}return x\n"
+    assert written(problem, body, SampleForm.COMPLETION) == f"```python\n{prompt}    x = 1\n    return x\n```"
 
 
 @pytest.mark.parametrize(

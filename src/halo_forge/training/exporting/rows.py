@@ -7,9 +7,12 @@ a message's ``reasoning_content``, which only the templates of thinking models r
 from __future__ import annotations
 
 import json
+import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from textwrap import dedent, indent
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_code
@@ -21,7 +24,8 @@ from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
-from halo_forge.types import JSONObject, Problem, PromptStyle, SampleForm
+from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
+from halo_forge.verifiers.inside.source import UNPARSABLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,16 +111,27 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
     problem = answer.problem
     sample = reclassify_completion(problem, answer.sample)
     thought, text = split_thinking(sample)
-    is_from_chat = answer.prompting.prompt_style is PromptStyle.CHAT  # its prompt may have asked for bare code
     if sample.form is SampleForm.COMPLETION:
         text = code_block(_completed_program(problem, text), problem.language.value)
-    elif sample.form is SampleForm.PROGRAM or (not is_from_chat and _is_bare_program(problem, text)):
+    elif sample.form is SampleForm.PROGRAM:
         text = code_block(text, problem.language.value)
+    elif not problem.is_tree and problem.custom is None:  # a problem's own command may read the answer as it is
+        text = without_special_tokens(text, problem.language)
+        is_from_chat = answer.prompting.prompt_style is PromptStyle.CHAT  # its prompt may have asked for bare code
+        if not is_from_chat and _is_bare_program(problem, text):
+            text = code_block(text, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
 
 
 def _completed_program(problem: Problem, completion: str) -> str:
-    program = problem.program_of(trim_completion(problem, without_special_tokens(completion, problem.language)))
+    code = trim_completion(problem, without_special_tokens(completion, problem.language))
+    if problem.language is Language.PYTHON and problem.tests is not None:
+        # The judge accepts a body that has lost its indentation, as when a tool has stripped the text.
+        last_line = problem.prompt.rstrip().rpartition("\n")[2]
+        margin = last_line.removesuffix(last_line.lstrip()) + ("    " if last_line.endswith(":") else "")
+        bodies = (code, indent(dedent(code), margin), margin + code.lstrip())
+        code = next((body for body in bodies if _compiles(problem.program_of(body))), code)
+    program = problem.program_of(code)
     if not str(problem.tests).lstrip().startswith("}"):
         return program
     # MultiPL-E's stop sequences cut off the closing braces, because its tests start with them.
@@ -124,10 +139,14 @@ def _completed_program(problem: Problem, completion: str) -> str:
     return program.rstrip() + "\n}" * (masked.count("{") - masked.count("}"))
 
 
+def _compiles(program: str) -> bool:
+    with suppress(*UNPARSABLE), warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
+        return bool(compile(program, "answer", "exec", dont_inherit=True))
+    return False
+
+
 def _is_bare_program(problem: Problem, text: str) -> bool:
-    """Whether an answer is code and nothing else. A problem's own command may read the answer as it is."""
-    if problem.is_tree or problem.custom is not None:
-        return False
+    """Whether an answer is code and nothing else."""
     code = extract_code(text, problem.language.value, problem.entry_point)
     return code is not None and code.split() == text.split()
 
