@@ -70,6 +70,7 @@ def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, fol
         ("demo.jsonl", "demo", "a", 0),
         ("mbpp", "mbpp", "Mbpp/11", 1),
         ("mbpp:train", "mbpp-train", "Mbpp/601", 0),
+        ("mbpp-train.jsonl", "mbpp-train", "Mbpp/601", 0),
         ("apps:test", "apps-test", "a", 1),
     ],
 )

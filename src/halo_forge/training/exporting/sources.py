@@ -39,7 +39,7 @@ from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
-_MBPP_TRAINING_SPLIT = "mbpp:train"  # it is listed among the benchmarks, and has ids like theirs
+_MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
 
 
@@ -164,7 +164,7 @@ def exportable_problems(
 
 def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
-    if prompts == _MBPP_TRAINING_SPLIT:
+    if problem_set.name == _MBPP_TRAINING_SPLIT:
         return 0
     if _is_for_testing(prompts, problem_set):
         return len(problem_set.problems)
