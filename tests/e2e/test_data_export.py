@@ -97,6 +97,12 @@ def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
     assert ran.lines("only.jsonl")[0].keys() == {"messages", "problem_id"}  # only `neg` has a failed try to mark
 
 
+def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None:
+    for suffix in ("json", "samples.jsonl"):
+        (ran.directory / f"copy.{suffix}").write_bytes((ran.directory / f"run.{suffix}").read_bytes())
+    assert "there is no copy.tries" in ran("data", "export", "copy.json", "-o", "copy.jsonl").err
+
+
 def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:
     for samples in ("2", "1"):
         assert ran(*RUN[:-1], samples, "-o", "raft/cycle_1/samples.json").status == 0
@@ -235,6 +241,8 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
         (("run.json", "-o", "x.jsonl", "-p", "changed.jsonl"), "different problems under the id 'add'"),
         (("run.json", "-o", "x.jsonl", "--limit", "1"), "--limit does not apply"),
         (("composed", "-o", "x.jsonl"), "composed is a problem set"),
+        (("mine.jsonl", "-o", "x.jsonl"), "mine.jsonl is a problem set"),
+        (("run.json", "--format", "grpo", "-o", "x.jsonl"), "run.json is a result"),
         (("composed", "demo-train", "--format", "grpo", "-o", "x.jsonl"), "exports one problem set"),
     ],
 )

@@ -96,6 +96,14 @@ def test_an_export_of_a_folder_names_ignored_keys_and_keeps_its_problem_file(tmp
     assert "timelimit" in str(events)
 
 
+def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -> None:
+    counts = {name: {"n": 1, "c": 1} for name in ("a/1", "b/1")}
+    (tmp_path / "run.json").write_text(changed(result("run", [(1, 1)] * 2), problems=counts).model_dump_json())
+    (tmp_path / "ids").write_text("1")
+    with pytest.raises(UserError, match="'1' matches several problems"):
+        sources.load_sources(ExportSpec(sources=[tmp_path / "run.json"], only=tmp_path / "ids", output="x.jsonl"), ignore)
+
+
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:
     measured = result(str(tmp_path / "run"), [(1, 1)])
     assert next(sources._candidate_sets(measured, "mbcpp-one-example-train"), None) == "mbcpp:one-example-train"

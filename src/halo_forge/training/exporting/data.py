@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
+import os
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from halo_forge.errors import Cancelled, pluralise
+from halo_forge.errors import Cancelled, UserError, pluralise
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.runs.inputs import read_ids
@@ -85,6 +86,8 @@ def _rows_of_results(
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
+    if name.endswith(".json") and os.path.isfile(name.removesuffix(".json") + ".run.json"):
+        raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     for note in problem_set.notes:
         listener(Note(f"note: {note}"))

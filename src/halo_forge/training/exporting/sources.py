@@ -24,6 +24,7 @@ from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import lacks_tries
 from halo_forge.results.find import entries_under
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
@@ -54,7 +55,7 @@ class ResultSource:
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
     for source in map(str, spec.sources):
-        if is_known_set(source):
+        if _is_problem_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded = load_results([str(source) for source in spec.sources])
     for note in loaded.notes:
@@ -63,17 +64,27 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     if (only := read_ids(spec.only)) is not None:
         index = IdIndex(chosen, earlier={})
         chosen = {match for name in only for match in index.matches(name)}
+        if ambiguous_id := next((name for name in only if len(index.matches(name)) > 1), None):
+            raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
     sources = []
     for result in loaded.results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
+        if lacks_tries(result, files := RunFiles.of(Path(result.path))):
+            listener(Note(f"warning: there is no {quote_path(str(files.tries))}, so only first tries are exported"))
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
         what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
         raise UserError(f"the results have {what}, so there is nothing to export")
     return sources
+
+
+def _is_problem_set(name: str) -> bool:
+    with suppress(UserError):
+        return bool(load_problems(name, limit=1)) if os.path.isfile(name) else is_known_set(name)
+    return False
 
 
 def _check_exportable(result: Result) -> None:
