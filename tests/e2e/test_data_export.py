@@ -100,6 +100,7 @@ def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
 def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None:
     for suffix in ("json", "samples.jsonl"):
         (ran.directory / f"copy.{suffix}").write_bytes((ran.directory / f"run.{suffix}").read_bytes())
+    (ran.directory / "copy.jsonl").touch()  # an empty file needs no --overwrite
     assert "there is no copy.tries" in ran("data", "export", "copy.json", "-o", "copy.jsonl").err
 
 
@@ -177,7 +178,7 @@ def test_from_python_a_completion_becomes_a_whole_program(halo: CommandLine, mon
     made = hf.export(result, output="out/sft.jsonl")
     assert (made.path, made.rows) == (Path("out/sft.jsonl"), 1)
     assert halo.lines("out/sft.jsonl")[0]["messages"][-1] == {"role": "assistant", "content": NEGATED}
-    assert hf.export(result, format="pairs", output="out/pairs.jsonl").path is None
+    assert hf.export(result, format="pairs", output="out/new/pairs.jsonl").path is None
     assert [path.name for path in Path("out").iterdir()] == ["sft.jsonl"]
 
 
@@ -235,6 +236,7 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
     ("options", "says"),
     [
         (("run.json", "-o", "x.csv"), "extension .jsonl or .parquet"),
+        (("run.json", "-o", f"{'x' * 300}.jsonl"), "File name too long"),
         (("run.json", "-o", "script.jsonl"), "exists; choose another --output, or add --overwrite"),
         (("run.json", "-o", "run.samples.jsonl", "--overwrite"), "a name that runs keep for their own files"),
         (("run.json", "-o", "mine.jsonl", "--overwrite"), "which is an input"),

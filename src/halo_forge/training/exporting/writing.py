@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import tempfile
 from collections.abc import Iterable, Iterator
@@ -32,7 +33,7 @@ def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path |
     RunFiles.of(output)  # refuses the names of a run's own files
     check_writable(output.parent, option_text)
     declare(reads=inputs, writes=[data_output(output)])
-    if output.exists() and not overwrite:
+    if os.path.exists(output) and output.stat().st_size and not overwrite:
         raise UserError(f"{option_text} exists; choose another --output, or add --overwrite")
     if output.name.endswith(PARQUET) and not_installed(["pyarrow"]):
         raise UserError(f"{option_text} needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
@@ -45,10 +46,10 @@ def data_output(path: Path) -> Output:
 
 @contextmanager
 def staging_folder(output: Path) -> Iterator[Path]:
-    """A temporary folder beside `output`. The system's temp directory may be too small, or in memory."""
+    """A temporary folder near `output`. The system's temp directory may be too small, or in memory."""
+    existing = next(parent for parent in output.absolute().parents if os.path.exists(parent))
     with files.store_errors(output):
-        output.parent.mkdir(parents=True, exist_ok=True)
-        folder = tempfile.TemporaryDirectory(prefix=".export-", dir=output.parent)
+        folder = tempfile.TemporaryDirectory(prefix=".export-", dir=existing)
     with folder as name:
         yield Path(name)
 
@@ -75,6 +76,7 @@ def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Lis
             irregular_columns = {column for column, keys in seen_shapes if keys != _PLAIN_MESSAGE}
             finished_file = _as_parquet(jsonl_path, irregular_columns) if output.name.endswith(PARQUET) else jsonl_path
             files.sync(finished_file)
+            output.parent.mkdir(parents=True, exist_ok=True)
             finished_file.replace(output)
             if irregular_columns:
                 listener(Note(_DATASETS_VERSION_NOTE))
