@@ -114,6 +114,9 @@ def test_stored_samples_that_the_result_does_not_count_are_reported(ran: Command
     summary = exported(ran, "fewer.jsonl", "raft/cycle_1")
     assert (summary["kept"], summary["dropped"]) == ({"accepted": 2}, {"failed": 2})
 
+    assert ran(*RUN[:-1], "2", "--limit", "1", "-o", "raft/cycle_1/samples.json").status == 0
+    assert exported(ran, "fewer.jsonl", "raft/cycle_1")["dropped"] == {"stored, but not counted in its result": 2}
+
 
 def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:
     spec = ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl", format="kto")

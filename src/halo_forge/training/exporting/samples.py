@@ -110,14 +110,16 @@ class SampleIndex:
         folder = files.result.parent.resolve()
         is_cycle = files.result.name == CyclePaths(folder).samples.name and RunPaths(folder.parent).plan.exists()
         scope = Scope(problems, result.setting("samples"))
-        first_tries = (judged for judged in read_samples_file(files.samples) if judged.sample.problem_id in problems)
+        counts = result.problems or {}
+        left_out = counts.keys() - problems.keys()
+        first_tries = (first for first in read_samples_file(files.samples) if first.sample.problem_id not in left_out)
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
             if cancel.is_set():
                 raise Cancelled("stopped")
             sample = replace(judged.sample, token_ids=None)
-            if not scope.has(sample.key) and not is_cycle:
-                self._dropped["stored, but not counted in its result"] += 1  # an earlier command asked for more
+            if not (sample.problem_id in problems if is_cycle else scope.has(sample.key)):
+                self._dropped["stored, but not counted in its result"] += 1
                 continue
             if attempt == 1 and scope.has(sample.key):
                 scores[sample.problem_id, judged.verdict.score] += 1
@@ -137,7 +139,6 @@ class SampleIndex:
             yield problem.hash, number, str(sample.index), attempt, rank, reason is None, data
 
         # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced file of samples.
-        counts = result.problems or {}
         for name in problems:
             passed = counts[name].c
             failed = counts[name].n - passed

@@ -76,7 +76,7 @@ class DataExport:
         path: the file; ``None`` if no row was left, so that nothing was written.
         rows, problems: the number of rows, and of the problems that they are from.
         kept: the number of exported samples by kind; for a problem set, the number of exported problems.
-        dropped: the number of all other samples or problems, by reason.
+        dropped: the number of the others by reason, without what was not selected or repeats a test problem.
     """
 
     path: Path | None
