@@ -101,7 +101,9 @@ def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -
     (tmp_path / "run.json").write_text(changed(result("run", [(1, 1)] * 2), problems=counts).model_dump_json())
     (tmp_path / "ids").write_text("1")
     with pytest.raises(UserError, match="'1' matches several problems"):
-        sources.load_sources(ExportSpec(sources=[tmp_path / "run.json"], only=tmp_path / "ids", output="x.jsonl"), ignore)
+        sources.load_sources(
+            ExportSpec(sources=[tmp_path / "run.json"], only=tmp_path / "ids", output="x.jsonl"), ignore
+        )
 
 
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:

@@ -83,7 +83,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
 
 def _is_problem_set(name: str) -> bool:
     with suppress(UserError):
-        return bool(load_problems(name, limit=1)) if os.path.isfile(name) else is_known_set(name)
+        return bool(load_problems(os.path.abspath(name), limit=1)) if os.path.isfile(name) else is_known_set(name)
     return False
 
 
