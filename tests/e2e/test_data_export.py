@@ -94,21 +94,37 @@ def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: Comman
 def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
     (ran.directory / "ids.txt").write_text("ADD \nof another result\n")
     assert exported(ran, "only.jsonl", "run.json", "--only", "ids.txt")["kept"] == {"accepted": 2}
+    assert ran.lines("only.jsonl")[0].keys() == {"messages", "problem_id"}  # only `neg` has a failed try to mark
+
+
+def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None:
+    for suffix in ("json", "samples.jsonl"):
+        (ran.directory / f"copy.{suffix}").write_bytes((ran.directory / f"run.{suffix}").read_bytes())
+    (ran.directory / "copy.jsonl").touch()  # an empty file needs no --overwrite
+    assert "there is no copy.tries" in ran("data", "export", "copy.json", "-o", "copy.jsonl").err
 
 
 def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:
     for samples in ("2", "1"):
-        assert ran(*RUN[:-1], samples, "-o", "fewer.json").status == 0
-    summary = exported(ran, "fewer.jsonl", "fewer.json")
+        assert ran(*RUN[:-1], samples, "-o", "raft/cycle_1/samples.json").status == 0
+    summary = exported(ran, "fewer.jsonl", "raft/cycle_1")
     assert summary["dropped"] == {"failed": 1, "stored, but not counted in its result": 2}
+
+    ran.write("raft/plan.json", {"test": []})  # now they are the later rounds of a cycle
+    summary = exported(ran, "fewer.jsonl", "raft/cycle_1")
+    assert (summary["kept"], summary["dropped"]) == ({"accepted": 2}, {"failed": 2})
+
+    assert ran(*RUN[:-1], "2", "--limit", "1", "-o", "raft/cycle_1/samples.json").status == 0
+    assert exported(ran, "fewer.jsonl", "raft/cycle_1")["dropped"] == {"stored, but not counted in its result": 2}
 
 
 def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:
-    (source,) = load_sources(ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl"), print)
+    spec = ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl", format="kto")
+    (source,) = load_sources(spec, print)
     (add, neg), dropped = source.problem_set.problems, Counter[str]()
-    with SampleIndex(tmp_path / "samples.sqlite", 0, dropped) as index:
+    with SampleIndex(tmp_path / "samples.sqlite", spec, dropped) as index:
         index.add(source, {add.hash}, threading.Event())
-        assert (index.select(neg, "kto", 4), dropped) == ([], {"of a problem whose pass can be forged": 10})
+        assert (index.select(neg), dropped["of a problem whose pass can be forged"]) == ([], 10)
 
 
 def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:
@@ -165,7 +181,7 @@ def test_from_python_a_completion_becomes_a_whole_program(halo: CommandLine, mon
     made = hf.export(result, output="out/sft.jsonl")
     assert (made.path, made.rows) == (Path("out/sft.jsonl"), 1)
     assert halo.lines("out/sft.jsonl")[0]["messages"][-1] == {"role": "assistant", "content": NEGATED}
-    assert hf.export(result, format="pairs", output="out/pairs.jsonl").path is None
+    assert hf.export(result, format="pairs", output="out/new/pairs.jsonl").path is None
     assert [path.name for path in Path("out").iterdir()] == ["sft.jsonl"]
 
 
@@ -223,12 +239,15 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
     ("options", "says"),
     [
         (("run.json", "-o", "x.csv"), "extension .jsonl or .parquet"),
+        (("run.json", "-o", f"{'x' * 300}.jsonl"), "File name too long"),
         (("run.json", "-o", "script.jsonl"), "exists; choose another --output, or add --overwrite"),
         (("run.json", "-o", "run.samples.jsonl", "--overwrite"), "a name that runs keep for their own files"),
         (("run.json", "-o", "mine.jsonl", "--overwrite"), "which is an input"),
         (("run.json", "-o", "x.jsonl", "-p", "changed.jsonl"), "different problems under the id 'add'"),
         (("run.json", "-o", "x.jsonl", "--limit", "1"), "--limit does not apply"),
         (("composed", "-o", "x.jsonl"), "composed is a problem set"),
+        (("mine.jsonl", "-o", "x.jsonl"), "mine.jsonl is a problem set"),
+        (("run.json", "--format", "grpo", "-o", "x.jsonl"), "run.json is a result"),
         (("composed", "demo-train", "--format", "grpo", "-o", "x.jsonl"), "exports one problem set"),
     ],
 )

@@ -6,7 +6,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
-from halo_forge.training.exporting.samples import SelectedSample, _why_unusable
+from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
@@ -15,6 +15,12 @@ def test_an_answer_that_was_stopped_after_its_code_is_whole(finish: FinishReason
     sample = Sample("p", 0, "```python\nprint(1)\n```", finish_reason=finish)
     judged = JudgedSample(sample, Verdict("p", 0, Outcome.ACCEPTED, True), Times())
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "sft") == reason
+
+
+def test_answers_without_code_are_not_the_same_program() -> None:
+    problem = Problem("p", "Print 1.", Language.PYTHON)
+    texts = ("I cannot do that.", "Sorry, but no.", "Sorry, but no.")
+    assert len({_program_digest(problem, Sample("p", 0, text)) for text in texts}) == 2
 
 
 def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = PromptStyle.COMPLETION) -> str:
@@ -27,8 +33,17 @@ def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
     problem, code = Problem("p", "Write one().", Language.PYTHON), "def one():\n    return 1\n"
     assert written(problem, code, SampleForm.SOLUTION) == f"```python\n{code}```"
     assert written(problem, code, SampleForm.SOLUTION, PromptStyle.CHAT) == code
+    assert written(problem, f"{code}<|endoftext|>", SampleForm.SOLUTION) == f"```python\n{code}```"
     for answer in (f"```python\n{code}```", f"Here is the function that you need:\n\n{code}"):
         assert written(problem, answer, SampleForm.SOLUTION) == answer
+
+
+@pytest.mark.parametrize("margins", [(4, 4), (0, 4), (3, 4), (0, 0), (2, 2)])
+def test_a_body_gets_the_indentation_that_it_was_judged_with(margins: tuple[int, int]) -> None:
+    prompt = "def one():\n    'One.'\n"
+    problem = Problem("p", prompt, Language.PYTHON, tests="assert one() == 1", prompt_is_code=True)
+    body = f"{' ' * margins[0]}x = 1\n{' ' * margins[1]}return x\n"
+    assert written(problem, body, SampleForm.COMPLETION) == f"```python\n{prompt}    x = 1\n    return x\n```"
 
 
 @pytest.mark.parametrize(

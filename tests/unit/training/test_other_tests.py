@@ -79,6 +79,7 @@ def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, fol
         ("demo.jsonl", "demo", "a", 0),
         ("mbpp", "mbpp", "Mbpp/11", 1),
         ("mbpp:train", "mbpp-train", "Mbpp/601", 0),
+        ("mbpp-train.jsonl", "mbpp-train", "Mbpp/601", 0),
         ("apps:test", "apps-test", "a", 1),
     ],
 )
@@ -104,9 +105,29 @@ def test_an_export_of_a_folder_names_ignored_keys_and_keeps_its_problem_file(tmp
     assert "timelimit" in str(events)
 
 
+def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -> None:
+    counts = {name: {"n": 1, "c": 1} for name in ("a/1", "b/1")}
+    (tmp_path / "run.json").write_text(changed(result("run", [(1, 1)] * 2), problems=counts).model_dump_json())
+    (tmp_path / "ids").write_text("1")
+    with pytest.raises(UserError, match="'1' matches several problems"):
+        sources.load_sources(
+            ExportSpec(sources=[tmp_path / "run.json"], only=tmp_path / "ids", output="x.jsonl"), ignore
+        )
+
+
 def test_an_export_finds_a_training_set_by_its_name(tmp_path: Path) -> None:
     measured = result(str(tmp_path / "run"), [(1, 1)])
     assert next(sources._candidate_sets(measured, "mbcpp-one-example-train"), None) == "mbcpp:one-example-train"
+
+
+def test_an_export_does_not_blame_a_folder_with_the_name_of_its_set(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "results/mine").mkdir(parents=True)
+    monkeypatch.chdir(tmp_path)
+    measured = result("results/run", [(1, 1)], {"problems": {"name": "mine"}})
+    with pytest.raises(UserError, match=r"found no set mine .*; give the --prompts"):
+        sources._problems_of(measured, ["a"], ExportSpec(sources=["run.json"], output="x.jsonl"), ignore)
 
 
 def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
@@ -24,6 +24,8 @@ from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import lacks_tries
+from halo_forge.results.find import entries_under
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of
@@ -37,8 +39,8 @@ from halo_forge.training.plan import RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
-_MAX_SEARCHED_ENTRIES = 50_000
-_MBPP_TRAINING_SPLIT = "mbpp:train"  # it is listed among the benchmarks, and has ids like theirs
+_MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
+_MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
 
 
@@ -53,7 +55,7 @@ class ResultSource:
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
     for source in map(str, spec.sources):
-        if is_known_set(source):
+        if _is_problem_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded = load_results([str(source) for source in spec.sources])
     for note in loaded.notes:
@@ -62,17 +64,27 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     if (only := read_ids(spec.only)) is not None:
         index = IdIndex(chosen, earlier={})
         chosen = {match for name in only for match in index.matches(name)}
+        if ambiguous_id := next((name for name in only if len(index.matches(name)) > 1), None):
+            raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
     sources = []
     for result in loaded.results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
+        if lacks_tries(result, files := RunFiles.of(Path(result.path))):
+            listener(Note(f"warning: there is no {quote_path(str(files.tries))}, so only first tries are exported"))
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
         what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
         raise UserError(f"the results have {what}, so there is nothing to export")
     return sources
+
+
+def _is_problem_set(name: str) -> bool:
+    with suppress(UserError):
+        return bool(load_problems(os.path.abspath(name), limit=1)) if os.path.isfile(name) else is_known_set(name)
+    return False
 
 
 def _check_exportable(result: Result) -> None:
@@ -89,15 +101,18 @@ def _check_exportable(result: Result) -> None:
 def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Listener) -> ProblemSet:
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
     name = str(result.setting("problems", "name"))
+    named = list(_candidate_sets(result, name)) if spec.prompts is None else [str(spec.prompts)]
+    found = _files_named(name, Path(result.path)) if spec.prompts is None else ()
     failure: UserError | None = None
-    for prompts in _candidate_sets(result, name) if spec.prompts is None else [str(spec.prompts)]:
+    for prompts in chain(named, found):
         try:
             problem_set = _load_matching(result, prompts, ids)
         except UserError as error:
-            failure = failure or error
+            if prompts in named:  # a file that only has the same name may be anything
+                failure = failure or error
         else:
             return exportable_problems(prompts, problem_set, Path(result.path), spec, listener)
-    raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
+    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {_ADVICE}")
 
 
 def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
@@ -115,7 +130,7 @@ def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
 
 
 def _candidate_sets(result: Result, name: str) -> Iterator[str]:
-    """What ``--prompts`` may have been for a set of this name. The file or the result may have moved since."""
+    """What ``--prompts`` may have been for a set of this name."""
     recorded = os.path.expanduser(str(result.setting("prompts") or ""))  # earlier versions stored only the name
     is_fetched = result.setting("problems", "revision") is not None  # a missing file must not be sought on the hub
     if recorded and (is_fetched or os.path.exists(recorded)):
@@ -124,21 +139,15 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
         yield f"{match[1]}:{match[2]}"
     known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names(), *TRAINING_SETS, *TRAINING_SETS.values())
     yield from (prompts for prompts in known if _name_of_known_set(prompts) == name)
-    folder = Path(result.path).absolute().parent
+
+
+def _files_named(name: str, result: Path) -> Iterator[str]:
+    """The files and folders that would give a set this name. The set or the result may have moved since the run."""
+    folder = result.absolute().parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
-        for path in islice(_entries_below(top), _MAX_SEARCHED_ENTRIES):
-            if name in (set_name(path.name), set_name(stem(path.name))) and path != Path(result.path).absolute():
+        for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
+            if name in (set_name(path.name), set_name(stem(path.name))):
                 yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
-
-
-def _entries_below(top: Path) -> Iterator[Path]:
-    """The files and folders below `top`, nearest first, without hidden ones."""
-    folders = [top]
-    for folder in folders:  # the list grows meanwhile
-        with suppress(OSError):
-            entries = sorted(path for path in folder.iterdir() if not path.name.startswith("."))
-            yield from entries
-            folders.extend(path for path in entries if os.path.isdir(path))
 
 
 def _name_of_known_set(prompts: str) -> str:
@@ -166,7 +175,7 @@ def exportable_problems(
 
 def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
-    if prompts == _MBPP_TRAINING_SPLIT:
+    if problem_set.name == _MBPP_TRAINING_SPLIT:
         return 0
     if _is_for_testing(prompts, problem_set):
         return len(problem_set.problems)
