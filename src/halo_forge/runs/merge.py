@@ -41,6 +41,7 @@ from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
+_COPY_ADVICE = f"copy all files of the run, or {_RESUME_ADVICE}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,9 +72,6 @@ class _ShardResult:
         if identity is None or not all(file.exists() for file in needed):
             missing_file = next((file for file in needed if not file.exists()), files.run)
             raise ResultFileError(f"{path} lacks {missing_file.name}; copy all files of the run")
-        for nth, later in result.later_tries.items():
-            if later.samples and not files.of_try(result.feedback, nth).samples.exists():
-                raise ResultFileError(f"{path} lacks its later tries in {files.tries.name}; copy all files of the run")
         if missing := result.total_missing:
             raise ResultFileError(f"{path} is not complete: {missing} samples are missing; {_RESUME_ADVICE}")
 
@@ -84,9 +82,11 @@ class _ShardResult:
         scope = Scope(ids, result.setting("samples"))
 
         # A copy may have been cut off, or --rejudge may have been stopped, since the result was written.
-        if (stored := scope.count(peek(files).judged)) < result.samples.total:
-            what = f"{path} counts {pluralise(result.samples.total, 'verdict')}, and its files have {stored}"
-            raise ResultFileError(f"{what}; copy all files of the run, or {_RESUME_ADVICE}")
+        for nth, counted in result.all_tries.items():
+            try_files = files if nth == 1 else files.of_try(result.feedback, nth)
+            if (stored := scope.count(peek(try_files).judged)) < counted.samples:
+                what = f"{path} counts {pluralise(counted.samples, 'verdict')} in {try_files.samples}"
+                raise ResultFileError(f"{what}, which has {stored}; {_COPY_ADVICE}")
         return cls(result, path, files, identity, scope, number, count)
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:

@@ -75,11 +75,12 @@ def test_the_merged_result_is_that_of_a_single_run() -> None:
     assert result.hardware is not None
     assert passes(merged(*PARTS[::-1])) == passes(whole)  # a second merge replaces the first
 
-    shutil.rmtree("parts/1.tries", ignore_errors=True)
-    shutil.rmtree("parts/2.tries", ignore_errors=True)
-    with_tries = next(part for part in parts if "b" in passes(part))
-    message = f"{with_tries.path} lacks its later tries in {with_tries.name}.tries; copy all files of the run"
-    assert refusal(merged) == message
+    (later,) = Path("parts").glob("*.tries/*.samples.jsonl")
+    later.write_bytes(later.read_bytes()[:30])
+    message = f"counts 1 verdict in {later}, which has 0; copy all files of the run"
+    assert message in refusal(merged)
+    shutil.rmtree(later.parent)
+    assert message in refusal(merged)
 
 
 def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_place() -> None:
@@ -216,7 +217,7 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
         f"{mismatch}its server had other weights: Ollama's digest of the model differs"
     )
     write_lines("parts/2.samples.jsonl", read_lines("parts/2.samples.jsonl")[:1])
-    assert refusal(merged).startswith(f"{two} counts 2 verdicts, and its files have 1; copy all files of the run, or")
+    assert refusal(merged).startswith(f"{two} counts 2 verdicts in parts/2.samples.jsonl, which has 1; copy all files")
     Path("parts/2.problems.jsonl").unlink()
     assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"
 
