@@ -81,6 +81,13 @@ class _ShardResult:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
         scope = Scope(ids, result.setting("samples"))
 
+        hashes = identity["problems"]["hashes"]
+        counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
+        has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
+        scored = identity.get("samples_file", {}).get("samples")  # it changes as soon as a grown file is scored
+        if not has_same_problems or scored != result.setting("samples_file", "samples"):
+            raise ResultFileError(f"{path} has other problems or samples than {files.run.name}; {_COPY_ADVICE}")
+
         # A copy may have been cut off, or --rejudge may have been stopped, since the result was written.
         for nth, counted in result.all_tries.items():
             try_files = files if nth == 1 else files.of_try(result.feedback, nth)

@@ -222,6 +222,28 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"
 
 
+def test_a_result_that_its_files_have_left_behind_is_refused() -> None:
+    samples = [{"task_id": name, "solution": RIGHT} for name in "ab"]
+    write_lines("s.jsonl", samples)
+    run_shards(samples_file="s.jsonl")
+    first, earlier = Path(PARTS[0]), Path(PARTS[0]).read_bytes()
+    message = "parts/1.json has other problems or samples than 1.run.json; copy all files of the run, or run"
+
+    write_lines("s.jsonl", samples * 2)
+    run(samples_file="s.jsonl", shard="1/2", output=PARTS[0])
+    first.write_bytes(earlier)  # as if that run had been stopped
+    assert refusal(merged).startswith(message)
+
+    write_lines("s.jsonl", samples)
+    write_problems("ab", cases=[{"expected_output": "no"}])
+    run(samples_file="s.jsonl", shard="1/2", output=PARTS[0], fresh=True)
+    first.write_bytes(earlier)
+    assert refusal(merged).startswith(message)
+
+    shutil.copy("parts/2.run.json", "parts/1.run.json")
+    assert refusal(merged).startswith(message)
+
+
 def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
     write_lines("s.jsonl", [{"task_id": "b", "solution": RIGHT}])
     assert plan(samples_file="s.jsonl", shard="1/2").runs[0].samples == 0
