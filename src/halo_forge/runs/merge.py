@@ -73,7 +73,7 @@ class _ShardResult:
             missing_file = next((file for file in needed if not file.exists()), files.run)
             raise ResultFileError(f"{path} lacks {missing_file.name}; copy all files of the run")
         if missing := result.total_missing:
-            raise ResultFileError(f"{path} is not complete: {missing} samples are missing; {_RESUME_ADVICE}")
+            raise ResultFileError(f"{path} is not complete: it lacks {pluralise(missing, 'sample')}; {_RESUME_ADVICE}")
 
         try:
             ids = {parse_stored(decode_line(line)).id for line in read_lines(files.problems)}

@@ -202,8 +202,8 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal_after(two, "run", "shard", "hash", to="x") == (
         f"{two} and {one} are parts of different problems, or of different choices of them"
     )
-    assert refusal_after(two, "missing", to=2) == (
-        f"{two} is not complete: 2 samples are missing; run the command of that shard again, and merge again"
+    assert refusal_after(two, "missing", to=1) == (
+        f"{two} is not complete: it lacks 1 sample; run the command of that shard again, and merge again"
     )
     mismatch = f"{two} does not belong to {one}: "
     assert refusal_after("parts/2.run.json", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
