@@ -95,7 +95,7 @@ def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey |
     judged_hashes = {
         (sys.intern(stored.sample.problem_id), stored.sample.index): _content_hash(stored.sample)
         for stored in intact_lines(judged, decode_judged)
-        if stored.sample.problem_id in problem_ids
+        if stored.sample.problem_id in problem_ids and stored.verdict.score is not None  # the others are read again
     }
     if not judged_hashes:
         return None

@@ -97,6 +97,14 @@ def test_the_file_may_grow_between_sessions_but_not_change() -> None:
     )
 
 
+def test_a_sample_without_a_verdict_may_be_replaced() -> None:
+    write_lines("s.jsonl", [*SAMPLES[:2], {"task_id": "b", "solution": "", "finish_reason": "error"}])
+    assert run(samples_file="s.jsonl")[0].unscored == 1
+    write_lines("s.jsonl", SAMPLES)
+    result, _ = run(samples_file="s.jsonl")
+    assert (passes(result), result.unscored) == ({"a": (1, 1), "b": (2, 1)}, 0)
+
+
 def test_a_change_is_found_after_a_session_that_left_its_problem_out() -> None:
     run(samples_file="s.jsonl")
     write_lines("s.jsonl", [*SAMPLES[:2], {"task_id": "b", "solution": WRONG}])
