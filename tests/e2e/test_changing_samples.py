@@ -52,7 +52,7 @@ def meanwhile(many: CommandLine, change: str) -> Answer:
 def test_samples_that_grow(many: CommandLine) -> None:
     answer = meanwhile(many, "grow")
     assert answer.status == 0, answer.err
-    assert "only its first 300 samples were judged" in answer.err
+    assert "the added samples were not judged" in answer.err
     assert outcomes(many, "x.samples.jsonl") == expected(300)
     assert many.json("x.json")["samples"]["total"] == 300
 

@@ -133,8 +133,7 @@ class FromFile:
         store.ensure_writable()
         yield RemainingWork(self._unjudged_samples(store, counts.total - counts.already_judged), generate=None)
         if self._counted_samples.has_grown():
-            judged = f"only its first {self.total} samples were judged"
-            self._listener(Note(f"note: {self._path} grew meanwhile; {judged}"))
+            self._listener(Note(f"note: {self._path} grew meanwhile; the added samples were not judged"))
 
     def _unjudged_samples(self, store: RunStore, remaining: int) -> Iterator[GeneratedSample]:
         try:

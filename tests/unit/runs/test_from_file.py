@@ -137,7 +137,7 @@ def test_samples_that_are_added_while_the_file_is_judged_are_left_for_later() ->
         events(event)
 
     assert execute(spec(samples_file="s.jsonl"), append_at_the_start, threading.Event()).samples.total == 3
-    assert events.notes == ["note: s.jsonl grew meanwhile; only its first 3 samples were judged"]
+    assert events.notes == ["note: s.jsonl grew meanwhile; the added samples were not judged"]
 
 
 @pytest.mark.parametrize("kept", ["r.json", "r.run.json"])
