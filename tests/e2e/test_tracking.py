@@ -171,7 +171,7 @@ def test_a_tracker_that_fails_harms_nothing(tracked: Tracked, tracker: str, env:
     answer = tracked.run("--track", tracker, env=env)
     assert answer.status == 0
     (line,) = [line for line in answer.err.splitlines() if line.startswith(f"{tracker}: not logged: ")]
-    assert line.endswith("the result is kept; run the same command again to log it")
+    assert line.endswith("the result is kept; run the same command, without --fresh, to log it")
     assert "Traceback" not in answer.err
     assert "secret-word" not in answer.err
     assert tracked.halo.json("results/x.json")["pass_at_k"] == {"1": 0.5, "2": 1.0}

@@ -219,7 +219,7 @@ def test_a_tracker_gets_a_result_once(monkeypatch: pytest.MonkeyPatch) -> None:
     sessions = [run(track="mlflow")[1] for _ in range(3)]
     run_id = read_lines("r.trackers.jsonl")[0]["run"]
     assert [events.notes[-1] for events in sessions] == [
-        "mlflow: not logged: no route; the result is kept; run the same command again to log it",
+        "mlflow: not logged: no route; the result is kept; run the same command, without --fresh, to log it",
         f"mlflow: logged as run {run_id}",
         f"mlflow: has this result already, as run {run_id}",
     ]
