@@ -92,7 +92,8 @@ def deliver(
         for reason, count in reasons[:_MAX_REASONS]:
             listener(Note(f"not judged, {count}: {reason}"))
         if others := sum(count for _, count in reasons[_MAX_REASONS:]):
-            listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}"))
+            later = f" or {store.files.tries}" if result.total_unscored > result.unscored else ""
+            listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}{later}"))
         remedy = f"fix the cause, or ask halo-forge doctor; {advice}"
         listener(Note(f"{pluralise(result.total_unscored, 'sample')} could not be judged; {remedy}"))
     return result

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.problems import load_problems
+from halo_forge.results.schema import LaterTry
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.publish import deliver, track, write_page
@@ -29,6 +30,9 @@ def test_the_most_common_reasons_for_missing_verdicts_are_shown() -> None:
             failed = replace(verdict(sample(index, "a"), Outcome.JUDGE_ERROR), detail=f"{reason}\n{index}\n")
             store.add_judged(sample(index, "a"), failed, Times())
         result = summarize(problems, store.read_judged(), (1,), {"model": {}}, 11)
+        later, with_tries = LaterTry(samples=0, passed=0, unscored=1, missing=0), Events()
+        deliver(result.model_copy(update={"later_tries": {2: later}}), problems, store, with_tries)
+        assert "not judged, 2: other reasons, which are in r.samples.jsonl or r.tries" in with_tries.notes
         delivered = deliver(result, problems, store, events, advice="try again")
     assert events.notes == [
         "not judged, 4: y",
