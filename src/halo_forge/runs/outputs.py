@@ -130,6 +130,8 @@ def page_output(html: str | Path | None, name: str = "report") -> Output | None:
     """The HTML report of ``--html``, if one was requested. In a directory, it is called ``NAME.html``."""
     if html is None:
         return None
+    if html == "":  # as from a shell variable that is not set
+        raise UserError("an empty --html does not name a file; try --html report.html")
     page = file_or_in_folder(str(html), f"{name.strip('.') or 'report'}.html")  # the folders . and .. have no name
     check_writable(page.parent, f"--html {quote_path(str(html))}")
     return Output(page, head_matches(rb'<meta name="generator" content="halo-forge '), "--html")
@@ -156,7 +158,7 @@ def write_file(path: Path, content: bytes) -> None:
 
 def check_writable(folder: Path, what: str) -> None:
     """Check that `folder` can be created and written to. `what` is the start of the error message."""
-    existing = next(parent for parent in (folder, *folder.absolute().parents) if os.path.exists(parent))
+    existing = next(parent for parent in (folder, *folder.absolute().parents) if os.path.lexists(parent))
     if not existing.is_dir():
         raise UserError(f"{what}: {existing} is a file, not a folder; choose another place")
     if not os.access(existing, os.W_OK):

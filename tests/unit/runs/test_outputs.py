@@ -66,6 +66,9 @@ def test_a_page_replaces_only_our_own_page() -> None:
     with pytest.raises(StoreError, match=r"x\.html exists, .*; move it, or choose another --html"):
         declared(model="m", html="x.html")
     assert "is a file, not a folder" in refusal(outputs.page_output, "p.jsonl/x/y.html")
+    Path("link").symlink_to("gone")
+    assert "not a folder" in refusal(outputs.page_output, "link/y.html")
+    assert refusal(outputs.page_output, "").startswith("an empty --html does not name a file")
 
 
 def test_a_folder_has_to_be_writable(monkeypatch: pytest.MonkeyPatch) -> None:
