@@ -98,7 +98,9 @@ class _ShardResult:
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:
         """Copy this shard's judged samples into the merged run `store`, and if `timed` their times and hardware."""
-        sessions = read_hardware_sessions(self.files) if timed and self.result.hardware is not None else []
+        # A run that has been started again has measured more than the samples of its result.
+        is_measured = timed and self.result.hardware is not None and not self.files.pending.exists()
+        sessions = read_hardware_sessions(self.files) if is_measured else []
         store.add_run(self.scope.of(read_samples_file(self.files.samples), timed=timed), map(encode_session, sessions))
 
         first_tries = self.scope.of(read_samples_file(self.files.samples))

@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import shutil
+import threading
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from halo_forge.errors import Cancelled
 from halo_forge.models.base import Capabilities
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
+from halo_forge.runs.execute import execute
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.merge import merge
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Caveat, Problem
-from halo_forge.types.events import Finished
+from halo_forge.types.events import Event, Finished, Progress
 from support.running import (
     NO_CODE,
     RIGHT,
@@ -165,6 +168,22 @@ def test_the_merged_result_has_no_times_if_one_shard_has_none() -> None:
     assert [part.timing.generation_time is None for part in run_shards()] == [True, False]
     result = merged()
     assert (result.timing.generation_time, result.tokens.per_second) == (None, None)
+
+
+def test_the_energy_of_a_stopped_extension_does_not_count_for_the_earlier_samples() -> None:
+    run_shards(samples=1, hardware_metrics=True)
+    cancel = threading.Event()
+
+    def stop_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    for number, path in enumerate(PARTS, 1):
+        with pytest.raises(Cancelled):
+            execute(spec(shard=f"{number}/2", output=path, hardware_metrics=True), stop_at_the_start, cancel)
+        cancel.clear()
+    result = merged()
+    assert (result.samples.total, result.hardware) == (2, None)
 
 
 def test_results_that_do_not_form_one_run_are_refused() -> None:
