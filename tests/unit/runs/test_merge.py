@@ -78,7 +78,7 @@ def test_the_merged_result_is_that_of_a_single_run() -> None:
     assert result.hardware is not None
     assert passes(merged(*PARTS[::-1])) == passes(whole)  # a second merge replaces the first
 
-    (later,) = (file for file in Path("parts").glob("*.tries/*.samples.jsonl") if file.read_bytes())
+    (later,) = Path("parts").glob("[12].tries/*.samples.jsonl")
     later.write_bytes(later.read_bytes()[:30])
     message = f"counts 1 verdict in {later}, which has 0; copy all files of the run"
     assert message in refusal(merged)
