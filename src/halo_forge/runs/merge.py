@@ -41,6 +41,7 @@ from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
+_COPY_ADVICE = f"copy all files of the run, or {_RESUME_ADVICE}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,11 +75,8 @@ class _ShardResult:
         if identity is None or not all(file.exists() for file in needed):
             missing_file = next((file for file in needed if not file.exists()), files.run)
             raise ResultFileError(f"{path} lacks {missing_file.name}; copy all files of the run")
-        for nth, later in result.later_tries.items():
-            if later.samples and not files.of_try(result.feedback, nth).samples.exists():
-                raise ResultFileError(f"{path} lacks its later tries in {files.tries.name}; copy all files of the run")
         if missing := result.total_missing:
-            raise ResultFileError(f"{path} is not complete: {missing} samples are missing; {_RESUME_ADVICE}")
+            raise ResultFileError(f"{path} is not complete: it lacks {pluralise(missing, 'sample')}; {_RESUME_ADVICE}")
 
         try:
             ids = {parse_stored(decode_line(line)).id for line in read_lines(files.problems)}
@@ -86,15 +84,26 @@ class _ShardResult:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
         scope = Scope(ids, result.setting("samples"))
 
+        hashes = identity["problems"]["hashes"]
+        counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
+        has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
+        scored = identity.get("samples_file", {}).get("samples")  # it changes as soon as a grown file is scored
+        if not has_same_problems or scored != result.setting("samples_file", "samples"):
+            raise ResultFileError(f"{path} has other problems or samples than {files.run.name}; {_COPY_ADVICE}")
+
         # A copy may have been cut off, or --rejudge may have been stopped, since the result was written.
-        if (stored := scope.count(peek(files).judged)) < result.samples.total:
-            what = f"{path} counts {pluralise(result.samples.total, 'verdict')}, and its files have {stored}"
-            raise ResultFileError(f"{what}; copy all files of the run, or {_RESUME_ADVICE}")
+        for nth, counted in result.all_tries.items():
+            try_files = files if nth == 1 else files.of_try(result.feedback, nth)
+            if (stored := scope.count(peek(try_files).judged)) < counted.samples:
+                what = f"{path} counts {pluralise(counted.samples, 'verdict')} in {try_files.samples}"
+                raise ResultFileError(f"{what}, which has {stored}; {_COPY_ADVICE}")
         return cls(result, path, files, identity, scope, number, count)
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:
         """Copy this shard's judged samples into the merged run `store`, and if `timed` their times and hardware."""
-        sessions = read_hardware_sessions(self.files) if timed and self.result.hardware is not None else []
+        # A run that has been started again has measured more than the samples of its result.
+        is_measured = timed and self.result.hardware is not None and not self.files.pending.exists()
+        sessions = read_hardware_sessions(self.files) if is_measured else []
         store.add_run(self.scope.of(read_samples_file(self.files.samples), timed=timed), map(encode_session, sessions))
 
         first_tries = self.scope.of(read_samples_file(self.files.samples))

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
-_RETRY_ADVICE = "the result is kept; run the same command again to log it"
+_RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
 
@@ -92,7 +92,8 @@ def deliver(
         for reason, count in reasons[:_MAX_REASONS]:
             listener(Note(f"not judged, {count}: {reason}"))
         if others := sum(count for _, count in reasons[_MAX_REASONS:]):
-            listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}"))
+            later = f" or {store.files.tries}" if result.total_unscored > result.unscored else ""
+            listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}{later}"))
         remedy = f"fix the cause, or ask halo-forge doctor; {advice}"
         listener(Note(f"{pluralise(result.total_unscored, 'sample')} could not be judged; {remedy}"))
     return result

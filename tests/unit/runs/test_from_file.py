@@ -97,6 +97,14 @@ def test_the_file_may_grow_between_sessions_but_not_change() -> None:
     )
 
 
+def test_a_sample_without_a_verdict_may_be_replaced() -> None:
+    write_lines("s.jsonl", [*SAMPLES[:2], {"task_id": "b", "solution": "", "finish_reason": "error"}])
+    assert run(samples_file="s.jsonl")[0].unscored == 1
+    write_lines("s.jsonl", SAMPLES)
+    result, _ = run(samples_file="s.jsonl")
+    assert (passes(result), result.unscored) == ({"a": (1, 1), "b": (2, 1)}, 0)
+
+
 def test_a_change_is_found_after_a_session_that_left_its_problem_out() -> None:
     run(samples_file="s.jsonl")
     write_lines("s.jsonl", [*SAMPLES[:2], {"task_id": "b", "solution": WRONG}])
@@ -129,7 +137,7 @@ def test_samples_that_are_added_while_the_file_is_judged_are_left_for_later() ->
         events(event)
 
     assert execute(spec(samples_file="s.jsonl"), append_at_the_start, threading.Event()).samples.total == 3
-    assert events.notes == ["note: s.jsonl grew meanwhile; only its first 3 samples were judged"]
+    assert events.notes == ["note: s.jsonl grew meanwhile; the added samples were not judged"]
 
 
 @pytest.mark.parametrize("kept", ["r.json", "r.run.json"])

@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import shutil
+import threading
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from halo_forge.errors import Cancelled
 from halo_forge.models.base import Capabilities
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
+from halo_forge.runs.execute import execute
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.merge import merge
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Caveat, Problem
-from halo_forge.types.events import Finished
+from halo_forge.types.events import Event, Finished, Progress
 from support.running import (
     NO_CODE,
     RIGHT,
@@ -75,11 +78,12 @@ def test_the_merged_result_is_that_of_a_single_run() -> None:
     assert result.hardware is not None
     assert passes(merged(*PARTS[::-1])) == passes(whole)  # a second merge replaces the first
 
-    shutil.rmtree("parts/1.tries", ignore_errors=True)
-    shutil.rmtree("parts/2.tries", ignore_errors=True)
-    with_tries = next(part for part in parts if "b" in passes(part))
-    message = f"{with_tries.path} lacks its later tries in {with_tries.name}.tries; copy all files of the run"
-    assert refusal(merged) == message
+    (later,) = Path("parts").glob("[12].tries/*.samples.jsonl")
+    later.write_bytes(later.read_bytes()[:30])
+    message = f"counts 1 verdict in {later}, which has 0; copy all files of the run"
+    assert message in refusal(merged)
+    shutil.rmtree(later.parent)
+    assert message in refusal(merged)
 
 
 def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_place() -> None:
@@ -166,6 +170,22 @@ def test_the_merged_result_has_no_times_if_one_shard_has_none() -> None:
     assert (result.timing.generation_time, result.tokens.per_second) == (None, None)
 
 
+def test_the_energy_of_a_stopped_extension_does_not_count_for_the_earlier_samples() -> None:
+    run_shards(samples=1, hardware_metrics=True)
+    cancel = threading.Event()
+
+    def stop_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    for number, path in enumerate(PARTS, 1):
+        with pytest.raises(Cancelled):
+            execute(spec(shard=f"{number}/2", output=path, hardware_metrics=True), stop_at_the_start, cancel)
+        cancel.clear()
+    result = merged()
+    assert (result.samples.total, result.hardware) == (2, None)
+
+
 def test_results_that_do_not_form_one_run_are_refused() -> None:
     write_answers(a=[NO_CODE], b=[NO_CODE])
     run_shards()
@@ -201,8 +221,8 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal_after(two, "run", "shard", "hash", to="x") == (
         f"{two} and {one} are parts of different problems, or of different choices of them"
     )
-    assert refusal_after(two, "missing", to=2) == (
-        f"{two} is not complete: 2 samples are missing; run the command of that shard again, and merge again"
+    assert refusal_after(two, "missing", to=1) == (
+        f"{two} is not complete: it lacks 1 sample; run the command of that shard again, and merge again"
     )
     mismatch = f"{two} does not belong to {one}: "
     assert refusal_after("parts/2.run.json", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
@@ -216,9 +236,31 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
         f"{mismatch}its server had other weights: Ollama's digest of the model differs"
     )
     write_lines("parts/2.samples.jsonl", read_lines("parts/2.samples.jsonl")[:1])
-    assert refusal(merged).startswith(f"{two} counts 2 verdicts, and its files have 1; copy all files of the run, or")
+    assert refusal(merged).startswith(f"{two} counts 2 verdicts in parts/2.samples.jsonl, which has 1; copy all files")
     Path("parts/2.problems.jsonl").unlink()
     assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"
+
+
+def test_a_result_that_its_files_have_left_behind_is_refused() -> None:
+    samples = [{"task_id": name, "solution": RIGHT} for name in "ab"]
+    write_lines("s.jsonl", samples)
+    run_shards(samples_file="s.jsonl")
+    first, earlier = Path(PARTS[0]), Path(PARTS[0]).read_bytes()
+    message = "parts/1.json has other problems or samples than 1.run.json; copy all files of the run, or run"
+
+    write_lines("s.jsonl", samples * 2)
+    run(samples_file="s.jsonl", shard="1/2", output=PARTS[0])
+    first.write_bytes(earlier)  # as if that run had been stopped
+    assert refusal(merged).startswith(message)
+
+    write_lines("s.jsonl", samples)
+    write_problems("ab", cases=[{"expected_output": "no"}])
+    run(samples_file="s.jsonl", shard="1/2", output=PARTS[0], fresh=True)
+    first.write_bytes(earlier)
+    assert refusal(merged).startswith(message)
+
+    shutil.copy("parts/2.run.json", "parts/1.run.json")
+    assert refusal(merged).startswith(message)
 
 
 def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
