@@ -16,7 +16,7 @@ from halo_forge.runs.outputs import run_outputs
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, join_differences, read_identity
-from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
+from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
@@ -188,11 +188,12 @@ def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
-    The end time is that of the last write to the run's directory, so call this before any write.
+    The end time is that of the last sample or checkpoint, so call this before any write. Only JSON files count, because
+    the user may send the command's output to this directory.
     """
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
-        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in paths.root.rglob("*"))
+        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in paths.root.rglob("*.json*"))
         _write_sessions(paths, sessions)
     return sessions
 
@@ -209,7 +210,7 @@ def session_seconds(paths: RunPaths) -> float:
 
 
 def _read_sessions(paths: RunPaths) -> list[JSONObject]:
-    return [decode_line(raw) for raw in read_lines(paths.sessions)] if paths.sessions.exists() else []
+    return list(intact_lines(paths.sessions, decode_line))
 
 
 def _write_sessions(paths: RunPaths, sessions: list[JSONObject]) -> None:

@@ -393,9 +393,16 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     (tmp_path / "run.lock").touch()
     for path in tmp_path.rglob("*"):
         os.utime(path, (1100.0, 1100.0))
+    (tmp_path / "nohup.out").touch()
     claim(place, OTHERWISE)  # which writes another plan
     close_session(place)
     assert 100 <= session_seconds(place) < 130
+
+
+def test_a_damaged_session_does_not_block_a_run(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=0)
+    place.sessions.write_text('{"started_at": 1.0, "ended_at": 2.0}\n{"started_at": 1')
+    assert claim(place, PLAN) == 1
 
 
 def test_what_is_drawn_otherwise_is_another_run(tmp_path: Path) -> None:
