@@ -15,7 +15,7 @@ from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.outputs import run_outputs
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import differences, join_differences, read_identity
+from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
@@ -116,7 +116,7 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
     changeable = ("control",) if _is_tested(paths) else _CHANGEABLE_FIELDS
-    if files.has_content(RunFiles.of(paths.cycle(1).samples).samples):
+    if files_with_work(RunFiles.of(paths.cycle(1).samples)):
         return changeable
     return (*changeable, "teacher")  # so that a wrong address can be corrected
 

@@ -287,6 +287,14 @@ def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(
     assert [place.cycle(number).dev.exists() for number in (1, 2)] == [True, False]
 
 
+def test_the_teacher_is_fixed_by_a_sample_that_is_not_judged_yet(tmp_path: Path) -> None:
+    place, taught = begun(tmp_path, done=0), replace(PLAN, teacher=Teacher("big"))
+    check_resumable(place, taught, knows_base=True)
+    RunFiles.of(place.cycle(1).samples).generated.write_text("{}\n")
+    with pytest.raises(StoreError, match=r"teacher\.model"):
+        check_resumable(place, taught, knows_base=True)
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
