@@ -85,8 +85,8 @@ def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
     for folder in (paths.greedy, paths.also, paths.base_dev.parent):
         outputs.append(Output(folder, beside(plan), is_folder=True))
     results = [paths.base_dev]
-    for folder in (paths.root, paths.greedy, *paths.also.glob("*/")):
-        results += [folder / test.name for test in (paths.baseline, paths.final, paths.sham_result)]
+    for test in paths.tests():
+        results += [test.baseline, test.final, test.sham_result]
 
     cycles = [CyclePaths(folder) for folder in sorted(paths.root.glob("*")) if _CYCLE_NAME.fullmatch(folder.name)]
     for cycle in (*cycles, paths.sham):

@@ -179,6 +179,10 @@ class RunPaths:
     def cycle(self, number: int) -> CyclePaths:
         return CyclePaths(self.root / f"cycle_{number}")
 
+    def tests(self) -> list[RunPaths]:
+        """The folders of the main test and of the further ones, whose results have the same names."""
+        return [self, *map(RunPaths, (self.greedy, *self.also.glob("*/")))]
+
     def base_results(self, plan: Plan) -> list[Path]:
         """The results that the base model may have before it is trained."""
         return [self.baseline, self.base_dev, *([self.cycle(1).samples] if plan.teacher is None else [])]

@@ -71,6 +71,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> i
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
         files.atomic_write(paths.plan, [encode_document(requested)])
+    _set_aside_outdated_scores(paths, plan.cycles)
 
     for part in SPLITS:  # after the plan, which identifies them as ours
         if not files.has_content(paths.ids(part)):
@@ -115,14 +116,11 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
-    changeable = ("control",) if _is_tested(paths) else _CHANGEABLE_FIELDS
+    is_tested = any(test.final.exists() for test in paths.tests())
+    changeable = ("control",) if is_tested else _CHANGEABLE_FIELDS
     if files_with_work(RunFiles.of(paths.cycle(1).samples)):
         return changeable
     return (*changeable, "teacher")  # so that a wrong address can be corrected
-
-
-def _is_tested(paths: RunPaths) -> bool:
-    return paths.final.exists() or any(paths.also.glob("*/final.run.json"))
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -137,15 +135,24 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
     return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
 
 
+def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
+    """A model that is still to be trained has no scores. Any that exist are those of a model that was deleted."""
+    untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
+    for cycle in untrained:
+        set_aside_from(cycle.root, run_outputs(cycle.dev))
+
+    for test in paths.tests():
+        outdated = run_outputs(test.final) if untrained else []  # another cycle may be chosen now
+        if not is_complete(paths.sham.root):
+            outdated += run_outputs(test.sham_result)
+        set_aside_from(test.root, outdated)
+
+
 def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> None:
     """Make the run repeat the unfinished steps that depend on what has changed."""
     for training in (*map(paths.cycle, range(1, stored["cycles"] + 1)), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
-            if not _is_tested(paths):  # a model whose files were deleted is now trained with other settings
-                set_aside_from(training.root, run_outputs(training.dev))
-    if stored["cycles"] != requested["cycles"]:  # an interrupted final test may be of a cycle that is not chosen now
-        set_aside_from(paths.root, run_outputs(paths.final))
     if _has_corrected_problems(paths, stored, requested):
         files.atomic_write(paths.corrected, [])
 

@@ -295,6 +295,22 @@ def test_the_teacher_is_fixed_by_a_sample_that_is_not_judged_yet(tmp_path: Path)
         check_resumable(place, taught, knows_base=True)
 
 
+@pytest.mark.parametrize(
+    ("deleted", "outdated"),
+    [("cycle_2", {"cycle_2/dev", "final", "greedy/final", "also/x/final"}), ("sham", {"sham", "greedy/sham"})],
+)
+def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated: set[str]) -> None:
+    (tmp_path / "out").mkdir()
+    place = begun(tmp_path / "out", done=4)
+    names = {"baseline", "cycle_1/dev", "cycle_2/dev", "final", "sham", "greedy/final", "greedy/sham", "also/x/final"}
+    for name in names:
+        (place.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (place.root / f"{name}.json").write_text("{}")
+    (place.root / deleted / NAME).unlink()
+    claim(place, PLAN)
+    assert {name for name in names if not (place.root / f"{name}.json").exists()} == outdated
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
