@@ -178,12 +178,13 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
 
     The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
     judge, hardware measurement, or how the model and the limit were typed if they mean the same. `TrainSettings.steps`
-    is left out because the user can't set it, and earlier releases stored another value for the same options.
+    is left out for earlier releases, which stored another value for the same options.
     """
     identity = {"revision": 1, "stop_after_code": False} | identity  # earlier releases stored neither
     rules = _without(identity["rules"], ("solved_samples",))  # it follows from the other settings
     identity["rules"] = {"references": References.NONE} | rules
-    training = _without(identity["training"], ("micro_batch", "steps"))
+    ignored = ("micro_batch", "steps") if identity["revision"] == 1 else ("micro_batch",)
+    training = _without(identity["training"], ignored)
     settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IGNORED_SETTINGS)
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}
 

@@ -318,7 +318,11 @@ def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("now", "said"),
-    [(OTHERWISE, r"training\.batch: 8 there, 4 now"), (replace(PLAN, cycles=4), "cycles: 3 there, 4 now")],
+    [
+        (OTHERWISE, r"training\.batch: 8 there, 4 now"),
+        (replace(PLAN, cycles=4), "cycles: 3 there, 4 now"),
+        (replace(PLAN, training=TrainSettings(steps=0)), r"training\.steps: 30 there, 0 now"),  # --epochs 3
+    ],
 )
 def test_once_a_model_was_tested_it_stays_the_model(tmp_path: Path, now: Plan, said: str) -> None:
     place = begun(tmp_path, done=3)
