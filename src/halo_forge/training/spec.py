@@ -10,12 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, BeforeValidator, model_validator
+from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_validator, model_validator
 
 from halo_forge.errors import UserError, option_of, quote
 from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
 from halo_forge.runs.spec import RunSettings, StyleName
 from halo_forge.training.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers, References
+from halo_forge.training.held_out import TRAINING_SETS
 from halo_forge.training.job import DEFAULT_STEPS, SEED_LIMIT, TrainSettings
 from halo_forge.training.teacher import Teacher, parse_teacher_options
 from halo_forge.types import PromptStyle
@@ -80,7 +81,7 @@ def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
 
 def _parse_layers(value: object) -> tuple[Layers, ...]:
     """Parse ``--layers``, a list or a text such as ``mlp,attention``. The result has the order of `Layers`."""
-    names = {name.strip() for name in comma_separated(value)}
+    names = set(comma_separated(value)) or {""}  # an empty list is refused like an empty text
     if "vision" in names:
         raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
     if unknown := names - set(Layers):
@@ -200,10 +201,15 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     teacher: PathName | None = None
     teacher_option: Annotated[Mapping[str, Any], parsed_by(parse_teacher_options)] = {}
 
+    @field_validator(*NOT_FOR_RAFT)  # before the checks of a run, whose advice would be to add or drop other options
+    @classmethod
+    def _refuse_for_training(cls, value: object, info: ValidationInfo) -> object:
+        if value != cls.model_fields[name := str(info.field_name)].default:
+            raise UserError(f"{option_of(name)} is for a single run, not for training; leave it out")
+        return value
+
     @model_validator(mode="after")
     def _fits_training(self) -> Self:
-        if rejected := self.given().keys() & NOT_FOR_RAFT:
-            raise UserError(f"{option_of(min(rejected))} is for a single run, not for training; leave it out")
         self.phase_settings()  # only to validate them
         if self.is_agent and self.references != References.NONE:
             raise UserError("--references are single answers, and an agent learns episodes; give a --teacher instead")
@@ -227,9 +233,9 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         return 1 if self.is_agent and "samples" not in self.model_fields_set else self.samples
 
     def as_agent(self) -> Self:
+        self._refuse_single_answer_settings("leave it out, or add --no-agent")
         given_fields = {name: getattr(self, name) for name in self.model_fields_set}
-        given_fields["agent"] = True
-        return type(self)(**given_fields)
+        return type(self)(**given_fields | {"agent": True})
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""
@@ -249,16 +255,6 @@ class FullSettings(RaftSettings, frozen=True):
     greedy_test: bool | None = None
     also_test: Annotated[Sequence[PathName], parsed_by(several)] = ()
 
-    @model_validator(mode="after")
-    def _leaves_something_to_train_on(self) -> Self:
-        if self.train_prompts is None and self.dev_share + self.test_share >= 1:
-            raise UserError("--dev-share and --test-share together leave nothing to train on; lower one of them")
-        if self.control is not None and self.train_prompts is None and self.test_share == 0:
-            raise UserError(
-                "--control is trained to be tested, and --test-share 0 tests nothing; leave one of them out"
-            )
-        return self
-
 
 class RaftSpec(RaftSettings, frozen=True):
     """Cycles of RAFT, without a test."""
@@ -272,3 +268,14 @@ class FullSpec(FullSettings, frozen=True):
 
     model: PathName
     prompts: PathName = "demo"
+
+    @model_validator(mode="after")
+    def _leaves_something_to_train_on(self) -> Self:
+        is_split = self.train_prompts is None and self.prompts not in TRAINING_SETS
+        if is_split and self.dev_share + self.test_share >= 1:
+            raise UserError("--dev-share and --test-share together leave nothing to train on; lower one of them")
+        if is_split and self.control is not None and self.test_share == 0:
+            raise UserError(
+                "--control is trained to be tested, and --test-share 0 tests nothing; leave one of them out"
+            )
+        return self

@@ -37,18 +37,31 @@ def test_a_base_model_with_a_chat_template_can_go_on_with_text() -> None:
         ({"train_gpus": 3}, r"^--batch-size 8 cannot be shared by 3 GPUs"),
         ({"train_gpus": 0}, r"^--train-gpus 0: give 1 or more"),
         ({"batch_size": 0}, r"^--batch-size 0: give 1 or more"),
-        ({"dev_share": 0.5, "test_share": 0.5}, r"leave nothing to train on"),
+        ({"prompts": "composed", "dev_share": 0.5, "test_share": 0.5}, r"leave nothing to train on"),
         ({"learning_rate": 2.0}, r"^--learning-rate 2"),
         ({"top_p": 2.0}, r"^--top-p 2 is out of range"),
         ({"keep": "all"}, r"^--keep all: give accepted or best"),
         ({"control": "placebo"}, r"^--control placebo: give sham"),
         ({"feedback": "full", "tries": 2}, r"^--feedback full: training takes only errors"),
         ({"shard": "1/2"}, r"^--shard is for a single run"),
+        ({"greedy": True}, r"^--greedy is for a single run"),
+        ({"price_in": 1}, r"^--price-in is for a single run"),
+        ({"layers": []}, r"^--layers: .* give some of"),
     ],
 )
 def test_values_out_of_their_range(changes: dict[str, Any], complaint: str) -> None:
     with pytest.raises(UserError, match=complaint):
         spec(**changes)
+
+
+def test_the_test_share_does_not_matter_if_a_set_has_its_training_set() -> None:
+    assert spec(prompts="demo", dev_share=0.7).dev_share == 0.7
+    assert spec(prompts="mbcpp", test_share=0, control="sham").control == "sham"
+
+
+def test_an_implied_agent_is_not_called_an_option() -> None:
+    with pytest.raises(UserError, match=r"^--tries .* or add --no-agent"):
+        spec(tries=2).as_agent()
 
 
 def test_values_as_they_should_be() -> None:
