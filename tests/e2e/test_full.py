@@ -331,7 +331,7 @@ def test_the_demo_is_not_learnt(ready: CommandLine) -> None:
 def test_one_set_of_one_concept_cannot_be_split(ready: CommandLine) -> None:
     ready.write("test.jsonl", *({**NUMBERS[0], "id": str(n), "prompt": f"apples = {n}"} for n in range(1, 9)))
     words = (*SCRIPTED[:6],)
-    assert "8 problems of 1 concepts cannot be split" in refused(ready, *words).complaint
+    assert "8 problems of 1 concept cannot be split" in refused(ready, *words).complaint
 
 
 def test_no_model_is_named(ready: CommandLine) -> None:

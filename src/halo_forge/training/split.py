@@ -13,11 +13,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import chain, repeat
 
-from halo_forge.errors import ProblemFileError
+from halo_forge.errors import ProblemFileError, pluralise
 from halo_forge.problems.fingerprints import Fingerprint, is_commit, matches, normalised
 from halo_forge.types import Problem
-
-DEV_SHARE, TEST_SHARE = 0.1, 0.3
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +34,7 @@ def concept(problem: Problem) -> str:
     return normalised(problem) if problem.concept is None else problem.concept
 
 
-def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, test: float = TEST_SHARE) -> Split:
+def split(problems: Sequence[Problem], seed: int, *, dev: float = 0.1, test: float = 0.3) -> Split:
     """Split problems by whole concepts, and commits by date, until each part has its share of them (rounded).
 
     `dev` and `test` are the shares, and may be 0. Raises `ProblemFileError` if a required part would get no problem.
@@ -44,11 +42,12 @@ def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, tes
     part_of = _split_by_concept([p for p in problems if not is_commit(p)], seed, dev, test)
     part_of |= _split_by_date(filter(is_commit, problems), dev, test)
     parts = {part: tuple(p for p in problems if part_of[concept(p)] == part) for part in ("train", "dev", "test")}
-    if not parts["train"] or (test and not parts["test"]):
-        raise ProblemFileError(
-            f"{len(problems)} problems of {len(part_of)} concepts cannot be split into some to train on and some to "
-            "test with; give more problems, or two sets with --train-prompts and --prompts"
-        )
+    what = f"{pluralise(len(problems), 'problem')} of {pluralise(len(part_of), 'concept')} cannot be split"
+    if test and not (parts["train"] and parts["test"]):
+        advice = "give more problems, another --test-share, or two sets with --train-prompts and --prompts"
+        raise ProblemFileError(f"{what} into some to train on and some to test with; {advice}")
+    if not parts["train"]:
+        raise ProblemFileError(f"{what} so that any is left to train on; give more problems, or a lower --dev-share")
     return Split(**parts)
 
 

@@ -112,7 +112,7 @@ def test_a_split_needs_training_problems_and_test_problems_only_if_it_has_a_shar
     variants = [problem(name, name, concept="same") for name in "abc"]
     assert split(variants, 0, test=0).train == tuple(variants)
     for share in (0.3, 1.0):
-        with pytest.raises(ProblemFileError, match=r"^3 problems of 1 concepts cannot be split"):
+        with pytest.raises(ProblemFileError, match=r"^3 problems of 1 concept cannot be split"):
             split(variants, 0, test=share)
 
 

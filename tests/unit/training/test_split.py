@@ -98,9 +98,14 @@ def test_an_overlap_is_refused_in_one_line() -> None:
 
 @pytest.mark.parametrize("found", [asked("Print 1.", "Print 2.", "Print 3."), asked("Print 1.")])
 def test_too_few_concepts(found: list[Problem]) -> None:
-    with pytest.raises(ProblemFileError, match=r"of 1 concepts cannot be split .* --train-prompts"):
+    with pytest.raises(ProblemFileError, match=r"of 1 concept cannot be split .* --train-prompts"):
         split(found, 0)
     assert split(found, 0, dev=0, test=0).train == tuple(found)
+
+
+def test_without_a_test_share_the_advice_is_for_raft_train_too() -> None:
+    with pytest.raises(ProblemFileError, match=r"^1 problem of 1 concept .* or a lower --dev-share$"):
+        split(asked("Print 1."), 0, dev=0.6, test=0)
 
 
 # Sets that are cut down to some ids
