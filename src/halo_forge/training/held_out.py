@@ -45,7 +45,7 @@ def without_own_tests(
     test_set = next((test for test, train in TRAINING_SETS.items() if train == name), None)
     pairs = [] if test_set is None else overlap(problems, load_problems(test_set).problems)
     if ids := {train_id for train_id, _ in pairs if train_id not in keep}:
-        listener(Note(f"note: {pluralise(len(ids), 'problem is', 'problems are')} left out: {test_set} has them too"))
+        listener(Note(f"note: {pluralise(len(ids), 'problem is', 'problems are')} left out for repeating {test_set}"))
     return _without(problems, ids)
 
 
@@ -64,20 +64,22 @@ def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) ->
         return parts
 
     train_id, test_id = pairs[0]
-    example = f"{quote(train_id)} to train on is {quote(test_id)} to test with, except for names and formatting"
+    example = f"{quote(train_id)} has the wording or the concept of {quote(test_id)}, which is held out from it"
     ids = {name for name, _ in pairs}
     train, dev = _without(parts.train, ids), _without(parts.dev, ids)
     if not train or len(pairs) > _FEW * (len(parts.train) + len(parts.dev)):
-        advice = "give such problems the same 'concept'" if is_one_set else "take it out of one of the two sets"
-        raise ProblemFileError(f"problem {example} ({len(pairs)} such problems); {advice}")
+        advice = "take one of each pair out"
+        if is_one_set or not overlap((*parts.train, *parts.dev), parts.test):  # the dev set is a part of one set too
+            advice += ", or give such problems the same 'concept'"
+        raise ProblemFileError(f"problem {example} ({pluralise(len(pairs), 'such problem')}); {advice}")
     listener(Note(f"note: {pluralise(len(pairs), 'duplicate is', 'duplicates are')} left out of training: {example}"))
     return replace(parts, train=train, dev=dev)
 
 
 def not_learned(
-    problems: Sequence[Problem], learned: Sequence[Fingerprint], option: str, listener: Listener
+    problems: Sequence[Problem], learned: Sequence[Fingerprint], option: str, listener: Listener, is_split: bool = False
 ) -> tuple[Problem, ...]:
-    """The test problems of `option` that are not among the `learned` ones."""
+    """The test problems of `option` that are not among the `learned` ones. `is_split`: the seed has chosen them."""
     seen = among(problems, learned)
     if not seen:
         return tuple(problems)
@@ -85,8 +87,9 @@ def not_learned(
     share = f"{len(seen)} of its {pluralise(len(problems), 'test problem')}"
     what = f"{option}: the model's training includes {share}, such as {quote(seen[0].id)}"
     if len(seen) > _FEW * len(problems):
-        raise ProblemFileError(f"{what}; test with other problems, or with the --seed and the shares of that training")
-    listener(Note(f"note: {what}; they are left out"))
+        same_split = ", or with the --seed and the shares of that training" if is_split else ""
+        raise ProblemFileError(f"{what}; test with other problems{same_split}")
+    listener(Note(f"note: {what}; such problems are left out"))
     return _without(problems, {problem.id for problem in seen})
 
 

@@ -90,7 +90,7 @@ def test_a_few_duplicates_are_left_out_and_many_are_refused() -> None:
     assert without_duplicates(Split(problems, (), (copy,)), events.append, is_one_set=False).train == problems[1:]
     assert not_learned(problems, [Fingerprint.of(copy)], "--prompts demo", events.append) == problems[1:]
     assert ["left out" in event.text for event in events] == [True, True]
-    with pytest.raises(ProblemFileError, match="includes 8 of its 16 test problems"):
+    with pytest.raises(ProblemFileError, match=r"includes 8 of its 16 test problems.* other problems$"):
         not_learned(problems, list(map(Fingerprint.of, problems[:8])), "--prompts demo", ignore)
 
 

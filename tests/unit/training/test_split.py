@@ -91,7 +91,7 @@ def test_an_overlap_is_refused_in_one_line() -> None:
     with pytest.raises(ProblemFileError) as caught:
         without_duplicates(Split(tuple(train), (), (problem("t", "Print 9."),)), ignore, is_one_set=False)
     said = str(caught.value)
-    assert "'p/0' to train on is 't' to test with" in said
+    assert "'p/0' has the wording or the concept of 't'" in said
     assert "(2 such problems)" in said
     assert "\n" not in said
 
@@ -146,6 +146,8 @@ def test_the_advice_for_variants_within_one_set_works() -> None:
     parts = split(variants + others, 0, dev=0.5, test=0.0)
     with pytest.raises(ProblemFileError, match="give such problems the same 'concept'"):
         without_duplicates(parts, ignore, is_one_set=True)
+    with pytest.raises(ProblemFileError, match="give such problems the same 'concept'"):
+        without_duplicates(replace(parts, test=(problem("t", "Sort it."),)), ignore, is_one_set=False)
     parts = split([replace(one, concept="numbers") for one in variants] + others, 0, dev=0.5, test=0.0)
     without_duplicates(parts, ignore, is_one_set=True)
     assert parts.dev
