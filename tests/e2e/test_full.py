@@ -267,7 +267,7 @@ def refused(halo: CommandLine, *words: str) -> Answer:
     [
         ("--prompts", "demoo", "demo"),
         ("--train-prompts", "nowhere.jsonl", "nowhere.jsonl"),
-        ("--train-prompts", "test.jsonl", "to train on is 'nuts' to test with"),
+        ("--train-prompts", "test.jsonl", "has the wording or the concept of 'nuts'"),
         ("--cycles", "0", "--cycles 0"),
         ("--cycles", "-1", "--cycles -1"),
         ("--samples", "0", "--samples 0"),
