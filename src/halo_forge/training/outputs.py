@@ -70,6 +70,10 @@ def _is_exported_here(paths: CyclePaths, file: Path) -> bool:
     return has_our_name or choice_from_metadata(metadata) is not None
 
 
+def phase_outputs(result: Path) -> list[Output]:
+    return [*run_outputs(result), *official_outputs(result)]
+
+
 def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
     """The files of a RAFT run, with those of the cycles that exist."""
     plan = Output(paths.plan, document_with("base", "train", "cycles", "drawn"))
@@ -97,6 +101,6 @@ def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
 
     # Without our plan, a result with one of these names is that of another command.
     for result in results:
-        for output in (*run_outputs(result), *official_outputs(result)):
+        for output in phase_outputs(result):
             outputs.append(Output(output.path, beside(plan, output.evidence), is_folder=output.is_folder))
     return outputs

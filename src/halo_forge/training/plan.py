@@ -181,7 +181,8 @@ class RunPaths:
 
     def tests(self) -> list[RunPaths]:
         """The folders of the main test and of the further ones, whose results have the same names."""
-        return [self, *map(RunPaths, (self.greedy, *self.also.glob("*/")))]
+        others = (file.parent for file in self.also.glob("*/baseline.run.json"))  # a backup has no baseline
+        return [self, *map(RunPaths, (self.greedy, *others))]
 
     def base_results(self, plan: Plan) -> list[Path]:
         """The results that the base model may have before it is trained."""

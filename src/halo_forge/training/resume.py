@@ -12,7 +12,6 @@ from dataclasses import dataclass
 
 from halo_forge.errors import StoreError
 from halo_forge.runs.identity import FORMAT
-from halo_forge.runs.outputs import run_outputs
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
@@ -20,6 +19,7 @@ from halo_forge.store.lines import decode_line, encode_document, encode_line, in
 from halo_forge.store.ownership import Output, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
+from halo_forge.training.outputs import phase_outputs
 from halo_forge.training.plan import SPLITS, Plan, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
@@ -139,12 +139,12 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     """A model that is still to be trained has no scores. Any that exist are those of a model that was deleted."""
     untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
     for cycle in untrained:
-        set_aside_from(cycle.root, run_outputs(cycle.dev))
+        set_aside_from(cycle.root, phase_outputs(cycle.dev))
 
     for test in paths.tests():
-        outdated = run_outputs(test.final) if untrained else []  # another cycle may be chosen now
+        outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now
         if not is_complete(paths.sham.root):
-            outdated += run_outputs(test.sham_result)
+            outdated += phase_outputs(test.sham_result)
         set_aside_from(test.root, outdated)
 
 

@@ -16,6 +16,7 @@ import pytest
 
 from halo_forge.errors import PhaseFailed, StoreError, TrainingError
 from halo_forge.results.schema import Result
+from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
@@ -306,8 +307,11 @@ def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated
     for name in names:
         (place.root / name).parent.mkdir(parents=True, exist_ok=True)
         (place.root / f"{name}.json").write_text("{}")
+    (place.also / "x/baseline.run.json").touch()
+    official_folder(place.final).mkdir()
     (place.root / deleted / NAME).unlink()
     claim(place, PLAN)
+    assert official_folder(place.final).exists() == place.final.exists()
     assert {name for name in names if not (place.root / f"{name}.json").exists()} == outdated
 
 
