@@ -136,7 +136,7 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
 
 
 def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
-    """A model that is still to be trained has no scores. Any that exist are those of a model that was deleted."""
+    """Set aside the scores that depend on a model which is still to be trained, such as one that was deleted."""
     untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
     for cycle in untrained:
         set_aside_from(cycle.root, phase_outputs(cycle.dev))
