@@ -70,6 +70,10 @@ def _is_exported_here(paths: CyclePaths, file: Path) -> bool:
     return has_our_name or choice_from_metadata(metadata) is not None
 
 
+def phase_outputs(result: Path) -> list[Output]:
+    return [*run_outputs(result), *official_outputs(result)]
+
+
 def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
     """The files of a RAFT run, with those of the cycles that exist."""
     plan = Output(paths.plan, document_with("base", "train", "cycles", "drawn"))
@@ -85,8 +89,8 @@ def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
     for folder in (paths.greedy, paths.also, paths.base_dev.parent):
         outputs.append(Output(folder, beside(plan), is_folder=True))
     results = [paths.base_dev]
-    for folder in (paths.root, paths.greedy, *paths.also.glob("*/")):
-        results += [folder / test.name for test in (paths.baseline, paths.final, paths.sham_result)]
+    for test in paths.tests():
+        results += [test.baseline, test.final, test.sham_result]
 
     cycles = [CyclePaths(folder) for folder in sorted(paths.root.glob("*")) if _CYCLE_NAME.fullmatch(folder.name)]
     for cycle in (*cycles, paths.sham):
@@ -97,6 +101,6 @@ def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
 
     # Without our plan, a result with one of these names is that of another command.
     for result in results:
-        for output in (*run_outputs(result), *official_outputs(result)):
+        for output in phase_outputs(result):
             outputs.append(Output(output.path, beside(plan, output.evidence), is_folder=output.is_folder))
     return outputs

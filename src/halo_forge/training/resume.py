@@ -12,14 +12,14 @@ from dataclasses import dataclass
 
 from halo_forge.errors import StoreError
 from halo_forge.runs.identity import FORMAT
-from halo_forge.runs.outputs import run_outputs
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import differences, join_differences, read_identity
-from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
+from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
+from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
+from halo_forge.training.outputs import phase_outputs
 from halo_forge.training.plan import SPLITS, Plan, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
@@ -71,6 +71,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> i
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
         files.atomic_write(paths.plan, [encode_document(requested)])
+    _set_aside_outdated_scores(paths, plan.cycles)
 
     for part in SPLITS:  # after the plan, which identifies them as ours
         if not files.has_content(paths.ids(part)):
@@ -115,14 +116,11 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
-    changeable = ("control",) if _is_tested(paths) else _CHANGEABLE_FIELDS
-    if files.has_content(RunFiles.of(paths.cycle(1).samples).samples):
+    is_tested = any(test.final.exists() for test in paths.tests())
+    changeable = ("control",) if is_tested else _CHANGEABLE_FIELDS
+    if files_with_work(RunFiles.of(paths.cycle(1).samples)):
         return changeable
     return (*changeable, "teacher")  # so that a wrong address can be corrected
-
-
-def _is_tested(paths: RunPaths) -> bool:
-    return paths.final.exists() or any(paths.also.glob("*/final.run.json"))
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -137,15 +135,24 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
     return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
 
 
+def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
+    """Set aside the scores that depend on a model which is still to be trained, such as one that was deleted."""
+    untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
+    for cycle in untrained:
+        set_aside_from(cycle.root, phase_outputs(cycle.dev))
+
+    for test in paths.tests():
+        outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now
+        if not is_complete(paths.sham.root):
+            outdated += phase_outputs(test.sham_result)
+        set_aside_from(test.root, outdated)
+
+
 def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> None:
     """Make the run repeat the unfinished steps that depend on what has changed."""
     for training in (*map(paths.cycle, range(1, stored["cycles"] + 1)), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
-            if not _is_tested(paths):  # a model whose files were deleted is now trained with other settings
-                set_aside_from(training.root, run_outputs(training.dev))
-    if stored["cycles"] != requested["cycles"]:  # an interrupted final test may be of a cycle that is not chosen now
-        set_aside_from(paths.root, run_outputs(paths.final))
     if _has_corrected_problems(paths, stored, requested):
         files.atomic_write(paths.corrected, [])
 
@@ -171,12 +178,13 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
 
     The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
     judge, hardware measurement, or how the model and the limit were typed if they mean the same. `TrainSettings.steps`
-    is left out because the user can't set it, and earlier releases stored another value for the same options.
+    is left out for earlier releases, which stored another value for the same options.
     """
     identity = {"revision": 1, "stop_after_code": False} | identity  # earlier releases stored neither
     rules = _without(identity["rules"], ("solved_samples",))  # it follows from the other settings
     identity["rules"] = {"references": References.NONE} | rules
-    training = _without(identity["training"], ("micro_batch", "steps"))
+    ignored = ("micro_batch", "steps") if identity["revision"] == 1 else ("micro_batch",)
+    training = _without(identity["training"], ignored)
     settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IGNORED_SETTINGS)
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}
 
@@ -188,11 +196,12 @@ def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
-    The end time is that of the last write to the run's directory, so call this before any write.
+    The end time is that of the last sample or checkpoint, so call this before any write. Only JSON files count, because
+    the user may send the command's output to this directory.
     """
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
-        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in paths.root.rglob("*"))
+        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in paths.root.rglob("*.json*"))
         _write_sessions(paths, sessions)
     return sessions
 
@@ -209,7 +218,7 @@ def session_seconds(paths: RunPaths) -> float:
 
 
 def _read_sessions(paths: RunPaths) -> list[JSONObject]:
-    return [decode_line(raw) for raw in read_lines(paths.sessions)] if paths.sessions.exists() else []
+    return list(intact_lines(paths.sessions, decode_line))
 
 
 def _write_sessions(paths: RunPaths, sessions: list[JSONObject]) -> None:

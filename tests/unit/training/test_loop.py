@@ -16,6 +16,7 @@ import pytest
 
 from halo_forge.errors import PhaseFailed, StoreError, TrainingError
 from halo_forge.results.schema import Result
+from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
@@ -287,6 +288,33 @@ def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(
     assert [place.cycle(number).dev.exists() for number in (1, 2)] == [True, False]
 
 
+def test_the_teacher_is_fixed_by_a_sample_that_is_not_judged_yet(tmp_path: Path) -> None:
+    place, taught = begun(tmp_path, done=0), replace(PLAN, teacher=Teacher("big"))
+    check_resumable(place, taught, knows_base=True)
+    RunFiles.of(place.cycle(1).samples).generated.write_text("{}\n")
+    with pytest.raises(StoreError, match=r"teacher\.model"):
+        check_resumable(place, taught, knows_base=True)
+
+
+@pytest.mark.parametrize(
+    ("deleted", "outdated"),
+    [("cycle_2", {"cycle_2/dev", "final", "greedy/final", "also/x/final"}), ("sham", {"sham", "greedy/sham"})],
+)
+def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated: set[str]) -> None:
+    (tmp_path / "out").mkdir()
+    place = begun(tmp_path / "out", done=4)
+    names = {"baseline", "cycle_1/dev", "cycle_2/dev", "final", "sham", "greedy/final", "greedy/sham", "also/x/final"}
+    for name in names:
+        (place.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (place.root / f"{name}.json").write_text("{}")
+    (place.also / "x/baseline.run.json").touch()
+    official_folder(place.final).mkdir()
+    (place.root / deleted / NAME).unlink()
+    claim(place, PLAN)
+    assert official_folder(place.final).exists() == place.final.exists()
+    assert {name for name in names if not (place.root / f"{name}.json").exists()} == outdated
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
@@ -294,7 +322,11 @@ def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("now", "said"),
-    [(OTHERWISE, r"training\.batch: 8 there, 4 now"), (replace(PLAN, cycles=4), "cycles: 3 there, 4 now")],
+    [
+        (OTHERWISE, r"training\.batch: 8 there, 4 now"),
+        (replace(PLAN, cycles=4), "cycles: 3 there, 4 now"),
+        (replace(PLAN, training=TrainSettings(steps=0)), r"training\.steps: 30 there, 0 now"),  # --epochs 3
+    ],
 )
 def test_once_a_model_was_tested_it_stays_the_model(tmp_path: Path, now: Plan, said: str) -> None:
     place = begun(tmp_path, done=3)
@@ -393,9 +425,16 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     (tmp_path / "run.lock").touch()
     for path in tmp_path.rglob("*"):
         os.utime(path, (1100.0, 1100.0))
+    (tmp_path / "nohup.out").touch()
     claim(place, OTHERWISE)  # which writes another plan
     close_session(place)
     assert 100 <= session_seconds(place) < 130
+
+
+def test_a_damaged_session_does_not_block_a_run(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=0)
+    place.sessions.write_text('{"started_at": 1.0, "ended_at": 2.0}\n{"started_at": 1')
+    assert claim(place, PLAN) == 1
 
 
 def test_what_is_drawn_otherwise_is_another_run(tmp_path: Path) -> None:
