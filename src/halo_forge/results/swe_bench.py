@@ -20,10 +20,10 @@ PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
 _FOLDER_SUFFIX = ".swe-bench"
 _KIND_KEY = "official_report"  # only a published report has this key in `Result.run`; its value is one of these two:
-_LISTS_ALL = "all instances"  # the grader's report of a run, which names every submitted instance
+_LISTS_ALL = "all instances"  # the grader's report of a run, which names every graded instance
 _LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of logs, which may leave out failed instances
 # The instances that a report lists under these keys have failed, unless it also lists them as resolved.
-_GRADER_ID_KEYS: tuple[str, ...] = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
+_GRADER_ID_KEYS: tuple[str, ...] = ("completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
 
@@ -105,6 +105,8 @@ def read_report(data: JSONObject, source: Source) -> Result:
     """The result that a report states. As in the official rate, an instance with an error has failed."""
     if "resolved_ids" in data:  # the grader's report
         kind, failed_keys, resolved_key = _LISTS_ALL, _GRADER_ID_KEYS, "resolved_ids"
+        if "empty_patch_ids" not in data:  # otherwise these add only predictions that the grader was not asked to run
+            failed_keys += ("submitted_ids",)
     else:  # a leaderboard entry
         kind, failed_keys, resolved_key = _LISTS_RESOLVED, _LEADERBOARD_ID_KEYS, "resolved"
 

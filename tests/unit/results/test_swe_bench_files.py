@@ -38,6 +38,15 @@ def test_a_leaderboard_entry_on_its_own_has_a_note_on_its_rate(tmp_path: Path) -
     assert "may be too high" not in "".join(load_results([entry, graded]).notes)
 
 
+@pytest.mark.parametrize(("lists", "total"), [({"completed_ids": ["a__b-1"], "empty_patch_ids": []}, 1), ({}, 2)])
+def test_a_prediction_that_the_grader_did_not_run_has_not_failed(
+    tmp_path: Path, lists: dict[str, list[str]], total: int
+) -> None:
+    report = {"submitted_ids": ["a__b-1", "a__b-2"], "resolved_ids": ["a__b-1"], **lists}  # as with --instance_ids
+    (tmp_path / "run.json").write_text(json.dumps(report))
+    assert load_results([tmp_path / "run.json"]).results[0].total == total
+
+
 def test_a_folder_of_logs_that_is_named_twice_is_read_once(tmp_path: Path) -> None:
     (tmp_path / "a__b-1").mkdir()
     (tmp_path / "a__b-1" / REPORT).write_text('{"a__b-1": {"resolved": true}}')
