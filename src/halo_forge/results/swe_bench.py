@@ -1,4 +1,4 @@
-"""SWE-bench's official files: writes a run's predictions and report, and reads published reports as results."""
+"""SWE-bench's official files: builds a run's predictions and report, and reads published reports as results."""
 
 from __future__ import annotations
 
@@ -143,9 +143,10 @@ def read_logs(folder: str) -> Result | None:
 def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
     """Narrow each published report to the instances that halo-forge's own results have judged. The others are kept."""
     others = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
-    if not others:  # there are only reports, so use every instance that one of them names
-        others = [{name: count for result in results for name, count in (result.problems or {}).items()}]
-        if {result.run.get(_KIND_KEY) for result in results} == {_LISTS_RESOLVED}:
+    if not others:  # only reports name instances, so use those of the grader's reports, or else of all
+        graded = [result for result in results if result.run.get(_KIND_KEY) == _LISTS_ALL]
+        others = [{name: count for result in graded or results for name, count in (result.problems or {}).items()}]
+        if others[0] and not graded:
             notes.append("failed instances may be unlisted, so a rate may be too high; also name a run of your own")
     return [_narrowed(result, others, notes) if _KIND_KEY in result.run else result for result in results]
 

@@ -47,6 +47,16 @@ def test_a_prediction_that_the_grader_did_not_run_has_not_failed(
     assert load_results([tmp_path / "run.json"]).results[0].total == total
 
 
+def test_a_leaderboard_entry_is_narrowed_to_a_report_of_the_grader(tmp_path: Path) -> None:
+    entry, graded, totals = tmp_path / "results.json", tmp_path / "run.json", tmp_path / "totals.json"
+    entry.write_text(json.dumps({"resolved": ["a__b-1", "a__b-8", "a__b-9"]}))
+    graded.write_text(json.dumps({"resolved_ids": ["a__b-1"], "unresolved_ids": ["a__b-2"]}))
+    totals.write_text(json.dumps({"pass_at_k": {"1": 0.5}}))
+    assert [(result.solved, result.total) for result in load_results([entry, graded]).results] == [(1, 2), (1, 2)]
+    assert "may be too high" in "".join(load_results([entry, totals]).notes)
+    assert load_results([totals]).notes == []
+
+
 def test_a_folder_of_logs_that_is_named_twice_is_read_once(tmp_path: Path) -> None:
     (tmp_path / "a__b-1").mkdir()
     (tmp_path / "a__b-1" / REPORT).write_text('{"a__b-1": {"resolved": true}}')
