@@ -179,8 +179,9 @@ def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
     """Reconstruct a missing ``x.pending.jsonl`` from the stored settings. The sample count may remain unknown."""
     problems = as_object(identity.get("problems"))
     samples_file = as_object(identity.get("samples_file"))
-    # The first releases did not list the problems.
-    hashes = as_object(problems.get("hashes")) or {name: None for name, _ in peek(files).judged}
+    if not (hashes := as_object(problems.get("hashes"))):  # the first releases did not list the problems
+        stored = peek(files)
+        hashes = {name: None for name, _ in stored.judged | stored.waiting}
     run = {
         **identity,
         "model": as_object(identity.get("model")) or {"name": samples_file.get("name")},

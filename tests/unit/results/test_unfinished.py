@@ -121,6 +121,11 @@ def test_a_stopped_run_of_an_earlier_release_has_no_total(store: RunStore) -> No
     assert str(read_unfinished(store.files).unfinished) == "stopped, 1 judged"
 
 
+def test_a_run_that_lists_no_problems_counts_all_waiting_samples() -> None:
+    result = read_unfinished(RunFiles.of(Path(__file__).parents[2] / "golden/runs/run.json"))
+    assert result.unfinished == Unfinished(state=RunState.STOPPED, judged=6, waiting=30)
+
+
 @pytest.mark.parametrize("name", ["x.json", "x.samples.jsonl", "saved.json"])
 def test_only_a_caller_that_asks_for_it_gets_an_unfinished_run(store: RunStore, tmp_path: Path, name: str) -> None:
     judge(store, sample(0))
