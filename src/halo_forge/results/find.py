@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
@@ -20,6 +19,7 @@ from halo_forge.results.result_file import (
     parse_object,
     read_result,
     read_sample_lines,
+    starts_like_result,
 )
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
@@ -31,8 +31,6 @@ ResultSource = Result | str | os.PathLike[str]
 _RUN_JSON = ".run.json"
 _MAX_DEPTH = 4  # levels of folders that are searched below the named one
 _MAX_ENTRIES = 5_000
-_HEAD_BYTES = 512
-_RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_FILE_BYTES = 256 * 1024 * 1024  # bytes; larger files in a folder are skipped
 
 
@@ -140,18 +138,7 @@ def _load_file(path: str, loaded: LoadedResults) -> None:
 
 def _has_sample_lines(path: str) -> bool:
     """Whether a file has a line for each sample. Its name is not enough, since --output takes any name."""
-    return ".jsonl" in os.path.basename(path) and not path.endswith(".json") and not _starts_like_result(Path(path))
-
-
-def _starts_like_result(path: Path) -> bool:
-    """Whether a file starts like a result that halo-forge wrote. Pipes are not read."""
-    try:
-        if not path.is_file():
-            return False
-        with path.open("rb") as file:
-            return _RESULT_START.match(file.read(_HEAD_BYTES)) is not None
-    except OSError:
-        return False
+    return ".jsonl" in os.path.basename(path) and not path.endswith(".json") and not starts_like_result(Path(path))
 
 
 def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
@@ -220,7 +207,7 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
     by_real_path = {
         os.path.realpath(file): str(file)
         for file in islice(below, _MAX_ENTRIES)
-        if (file.suffix == ".json" or _is_output_of_run(file)) and _starts_like_result(file)
+        if (file.suffix == ".json" or _is_output_of_run(file)) and starts_like_result(file)
     }
     return sorted((file for real, file in by_real_path.items() if real not in loaded_paths), key=natural_sort_key)
 

@@ -9,7 +9,9 @@ If the content is invalid, the readers raise the `UserError` subclass that their
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TypeGuard
 
 from pydantic import ValidationError
@@ -25,6 +27,8 @@ from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
+_HEAD_BYTES = 512
+_RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_NUMBER = 10**9  # more than any revision, and than the tokens of any sample
 _RUN_VERDICT_KEYS = ("outcome", "compiled", "judge_revision")
 
@@ -43,6 +47,17 @@ def looks_like_result(raw: bytes) -> bool:
     except (ValueError, RecursionError):
         return False
     return isinstance(data, dict) and _RESULT_KEY in data and not is_comparison(data)
+
+
+def starts_like_result(path: Path) -> bool:
+    """Whether a file starts like a result that halo-forge wrote. Pipes are not read."""
+    try:
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            return _RESULT_START.match(file.read(_HEAD_BYTES)) is not None
+    except OSError:
+        return False
 
 
 def parse_object(text: str, source: Source) -> JSONObject:

@@ -19,6 +19,7 @@ from halo_forge.models.messages import as_object
 from halo_forge.problems import long_context
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.caveats import find_caveats
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
@@ -28,10 +29,11 @@ from halo_forge.store.following import StoreFollower
 from halo_forge.store.identity import earlier_times, read_identity
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
-from halo_forge.types import JSONObject, Problem
+from halo_forge.types import Feedback, JSONObject, Problem
 from halo_forge.types.project import Project, Tree
 
-_TRIES_FOLDER = re.compile(r"\.tries(\.old-\d+)?$")  # later tries, or their backup; they never get a result file
+# A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
+_LATER_TRY = re.compile(rf"\.tries(\.old-\d+)?/({'|'.join(Feedback)})-\d+\.[^/]*$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +44,12 @@ class Restart:
 def files_of_run(path: str | Path) -> RunFiles | None:
     """The files of a run, given the path of its result, its samples or its settings; ``None`` if there is no run."""
     name = os.fspath(path)
-    if os.path.isdir(name) or _TRIES_FOLDER.search(Path(name).absolute().parent.name):
+    if os.path.isdir(name) or _LATER_TRY.search(Path(name).absolute().as_posix()):
         return None
     name = re.sub(r"\.(samples\.jsonl|run\.json)$", ".json", name)
     stem = name.removesuffix(".json")  # --output takes "x" as well as "x.json", and both have the same other files
-    name = next(filter(os.path.isfile, (name, stem, f"{stem}.json")), name)
+    other_name = stem if starts_like_result(Path(stem)) else f"{stem}.json"
+    name = next(filter(os.path.isfile, (name, other_name)), name)
     try:
         files = RunFiles.of(Path(name))
         return files if files.run.is_file() and files.run.stat().st_size else None

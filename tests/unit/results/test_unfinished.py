@@ -169,6 +169,18 @@ def test_a_folder_is_not_taken_for_the_run_of_the_same_name(store: RunStore, tmp
     assert files_of_run(tmp_path / "x") is None
 
 
+def test_another_file_of_the_same_name_is_not_taken_for_the_result(store: RunStore, tmp_path: Path) -> None:
+    (tmp_path / "x").write_text("#!/bin/sh")
+    assert [result.path for result in load_results([tmp_path], unfinished=True).results] == [str(store.files.result)]
+    (tmp_path / "x").write_text('{"total": 1, "pass_at_k": {}}')  # as after --output x
+    assert files_of_run(store.files.run) == RunFiles.of(tmp_path / "x")
+
+
+def test_a_run_is_found_in_a_folder_that_is_named_like_one_of_tries(tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "two.tries" / "model-1.json", {"model": {}}) as opened:
+        assert files_of_run(opened.files.result) == opened.files
+
+
 def test_there_is_no_worst_case_while_the_problems_of_missing_samples_are_unknown(store: RunStore) -> None:
     store.write_pending(replace(PENDING, run={"model": {"name": "samples.jsonl"}}))
     judge(store, sample(0))
