@@ -16,8 +16,8 @@ from pathlib import Path
 from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
-from halo_forge.problems import long_context
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.jsonl import StoredProblem, parse_stored
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
@@ -27,9 +27,10 @@ from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.identity import earlier_times, read_identity
+from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
-from halo_forge.types import Feedback, JSONObject, Problem
+from halo_forge.types import Feedback, JSONObject, Problem, SamplingOverrides
 from halo_forge.types.project import Project, Tree
 
 # A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
@@ -101,7 +102,9 @@ class RunWatch:
         self._stamp = self._session_stamp()
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
-        self._problems = {facts.id: _bare_problem(facts, self._pending.run) for facts in self._pending.problems}
+        lines = intact_lines(self.files.problems, lambda raw: parse_stored(decode_line(raw)))
+        stored = {problem.id: problem for problem in lines}
+        self._problems = {facts.id: _bare_problem(facts, stored.get(facts.id)) for facts in self._pending.problems}
         self._summary = Summary(self._pending.problems, earlier_times(identity))
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
@@ -145,7 +148,7 @@ class RunWatch:
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         result = result.model_copy(update={"unfinished": progress})
-        no_problems = ProblemSet(name="", source="", problems=())  # their tests are not known here
+        no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
             problems = replace(no_problems, problems=tuple(self._problems.values()))
@@ -166,16 +169,24 @@ class RunWatch:
             raise ResultFileError(f"{quote_path(str(self.files.run))} is damaged, so its run cannot be read") from None
 
 
-def _bare_problem(facts: ProblemFacts, run: JSONObject) -> Problem:
-    """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
-    bare = Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
-    if facts.entry_point is not None:  # tests call that function, so a completion ends with it
-        bare = replace(bare, tests="")
-    if facts.is_tree:
-        bare = replace(bare, project=Project(Tree(), editable=(), test=""))
-    if str(as_object(run.get("problems")).get("name")).startswith(long_context.NAME):
-        bare = replace(bare, prompt_tokens=0)
-    return replace(bare, suffix="", prompt_is_code=True) if facts.has_suffix else bare
+def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
+    """As much of a problem as is needed to find the symptoms in its samples."""
+    if stored is None:  # tests call the entry point, so a completion ends with it
+        stored = StoredProblem(facts.id, "", facts.language, tests=None if facts.entry_point is None else "")
+    return Problem(
+        facts.id,
+        stored.prompt,
+        facts.language,
+        tests=stored.tests,
+        entry_point=facts.entry_point,
+        any_language=facts.any_language,
+        prompt_is_code=facts.prompt_starts_program or facts.has_suffix,
+        suffix="" if facts.has_suffix else None,
+        project=Project(Tree(), editable=(), test="") if facts.is_tree else None,
+        prompt_tokens=0 if facts.is_long_context else None,
+        limits=facts.limits,
+        sampling=SamplingOverrides(max_tokens=facts.max_tokens),
+    )
 
 
 def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:

@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from halo_forge.store.lines import decode_as, encode_line
-from halo_forge.types import JSONObject, Language, Prices, Problem, TestStyle
+from halo_forge.types import JSONObject, Language, LimitOverrides, Prices, Problem, TestStyle
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +31,10 @@ class ProblemFacts:
     is_tree: bool = False  # whether an answer changes a project's files
     group: str | None = None
     has_suffix: bool = False  # whether an answer fills a gap
+    prompt_starts_program: bool = False
+    is_long_context: bool = False
+    limits: LimitOverrides = LimitOverrides()
+    max_tokens: int | None = None  # the problem's own
 
     @classmethod
     def of(cls, problem: Problem) -> ProblemFacts:
@@ -46,6 +50,10 @@ class ProblemFacts:
             is_tree=problem.is_tree,
             group=problem.group,
             has_suffix=problem.suffix is not None,
+            prompt_starts_program=problem.prompt_starts_program,
+            is_long_context=problem.is_long_context,
+            limits=problem.limits,
+            max_tokens=problem.sampling.max_tokens,
         )
 
 

@@ -12,15 +12,18 @@ import pytest
 
 from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
 from halo_forge.errors import ResultFileError
+from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result, RunState, Unfinished
+from halo_forge.results.summary import summarize
 from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
 from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Feedback, FinishReason, Language, Outcome, Problem, SampleForm
+from halo_forge.types import Feedback, FinishReason, Language, LimitOverrides, Outcome, Problem, SampleForm
 from halo_forge.types.episode import Call, EpisodeProgress, Step
 from support.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
 
@@ -194,6 +197,32 @@ def test_a_completion_whose_function_has_ended_is_not_cut_off(store: RunStore) -
     assert [(one.kind, one.samples) for one in read_unfinished(store.files).caveats[1:]] == [("cut_off", 1)]
 
 
+FUNCTION = replace(PROBLEMS["p"], prompt="def f():\n", entry_point="f", prompt_is_code=True)
+C_FUNCTION = replace(FUNCTION, prompt="int f() {\n", language=Language.CPP, tests="}\nint main() { assert(f()); }")
+
+
+@pytest.mark.parametrize(
+    ("problem", "text", "finish", "outcome"),
+    [
+        (FUNCTION, "    pass\n", FinishReason.STOP, Outcome.WRONG_ANSWER),
+        (C_FUNCTION, "    return 0;\n}\nint g(", FinishReason.LENGTH, Outcome.WRONG_ANSWER),
+        (PROBLEMS["p"], "Do it. Please", FinishReason.LENGTH, Outcome.NO_CODE),
+        (replace(FUNCTION, limits=LimitOverrides(cpu_s=1)), "    f()\n", FinishReason.STOP, Outcome.TIME_LIMIT),
+    ],
+)
+def test_failures_are_explained_as_in_the_result(
+    store: RunStore, problem: Problem, text: str, finish: FinishReason, outcome: Outcome
+) -> None:
+    problems = tuple(replace(problem, id=name) for name in "pqr")
+    store.write_problems(map(to_stored, problems))
+    store.write_pending(replace(PENDING, problems=tuple(map(ProblemFacts.of, problems))))
+    for name in "pqr":
+        answer = replace(sample(0, name), text=text, form=SampleForm.COMPLETION, finish_reason=finish)
+        judge(store, answer, outcome)
+    final = summarize(ProblemSet("set", "here", problems), store.read_judged(), (1,), RUN, 3)
+    assert read_unfinished(store.files).caveats[1:] == tuple(one for one in final.caveats if one.kind != "in_process")
+
+
 def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     store.write_pending(replace(PENDING, run=RUN | {"tries": 2, "feedback": "full"}))
     for name in "pq":
@@ -220,11 +249,12 @@ def test_an_answer_to_a_project_is_cut_off_in_its_second_edit(store: RunStore) -
     assert [one.kind for one in read_unfinished(store.files).caveats[1:]] == ["cut_off"]
 
 
-@pytest.mark.parametrize(("name", "missing"), [("set", {"config": 1}), ("long-context-4000", {})])
+@pytest.mark.parametrize(("tokens", "missing"), [(None, {"config": 1}), (4000, {})])
 def test_importing_the_value_of_a_long_prompt_is_no_missing_package(
-    store: RunStore, name: str, missing: dict[str, int]
+    store: RunStore, tokens: int | None, missing: dict[str, int]
 ) -> None:
-    store.write_pending(replace(PENDING, run=RUN | {"problems": {"name": name}}))
+    facts = ProblemFacts.of(replace(PROBLEMS["p"], prompt_tokens=tokens))
+    store.write_pending(replace(PENDING, problems=(facts,), run=RUN | {"problems": {"name": "long-context-mine"}}))
     error = replace(verdict(sample(0), Outcome.RUNTIME_ERROR), detail="ModuleNotFoundError: No module named 'config'")
     store.add_judged(sample(0), error, TIMES)
     assert read_unfinished(store.files).missing_modules == missing
