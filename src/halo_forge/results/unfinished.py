@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
@@ -152,7 +152,7 @@ class RunWatch:
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
             problems = replace(no_problems, problems=tuple(self._problems.values()))
-            with self._reading():
+            with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
 
         path, name = self.files.result, self.files.result.name.removesuffix(".json")

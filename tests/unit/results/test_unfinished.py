@@ -234,6 +234,13 @@ def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     assert (result.pass_after_tries[2], result.rates["pass_after_2"].low) == (1.0, None)
 
 
+def test_a_damaged_line_does_not_hide_a_run_with_later_tries(store: RunStore) -> None:
+    store.write_pending(replace(PENDING, run=RUN | {"tries": 2}))
+    store.files.samples.write_bytes(b"damaged\n" + judged_line(0))
+    store.files.tries.mkdir()
+    assert read_unfinished(store.files).passed == 1
+
+
 def test_a_later_try_is_no_stopped_run(store: RunStore) -> None:
     with store.open_try(Feedback.ERRORS, 2) as second:
         judge(second, sample(0))
