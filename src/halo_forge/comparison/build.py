@@ -193,7 +193,7 @@ def _pass_rate(result: Result) -> Estimate:
     if result.total is None or result.passed is None or result.passed > result.total:
         return Estimate(None, None, None, 0, 0)
     if result.intervals.groups is not None:  # the file does not say which problems' first samples passed
-        return replace(result.rates["pass_rate"], samples=result.total)
+        return result.rates["pass_rate"]
     first_samples = [(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed)  # as (judged, passed)
     return mean_pass_at_k(first_samples, k=1)
 

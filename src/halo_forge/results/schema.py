@@ -487,11 +487,12 @@ class Result(_ResultModel):
         }
         if self.bad_edit_rate is not None:
             with_bounds["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
-        return {name: self._estimate(*stated) for name, stated in with_bounds.items()}
+        return {name: self._estimate(name, *stated) for name, stated in with_bounds.items()}
 
-    def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
+    def _estimate(self, name: str, rate: float | None, bounds: Bounds | None) -> Estimate:
         low, high = (None, None) if bounds is None else bounds
-        return Estimate(rate, low, high, problems=self.total or 0, samples=0)
+        problems = self.total or 0
+        return Estimate(rate, low, high, problems, samples=problems if name == "pass_rate" else self.samples.total)
 
     def groups_of(self, names: Iterable[str]) -> list[str] | None:
         """The group of each of these problems, for the intervals of a rate; ``None`` if each counts by itself."""
@@ -515,8 +516,16 @@ class Result(_ResultModel):
     @property
     def all_tries(self) -> dict[int, LaterTry]:
         """Counts for every try by its number: the first try, followed by `later_tries`."""
-        tokens = {"prompt_tokens": self.tokens.prompt, "completion_tokens": self.tokens.completion}
-        first = LaterTry.model_validate({"samples": self.samples.total, "passed": self.samples.passed, **tokens})
+        first = LaterTry(
+            samples=self.samples.total,
+            passed=self.samples.passed,
+            unscored=self.unscored,
+            missing=self.missing,
+            outcomes=self.outcomes,
+            prompt_tokens=self.tokens.prompt,
+            completion_tokens=self.tokens.completion,
+            cost=None if self.cost is None else self.cost.total,
+        )
         return {1: first, **self.later_tries}
 
     @property

@@ -69,7 +69,7 @@ class AfterTries(Result):
             raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
         included_tries = [try_ for number, try_ in result.all_tries.items() if number <= tries]
         if (cost := result.cost) is not None:  # it covers only the first try
-            cost = cost.model_copy(update={"total": total([cost.total, *(try_.cost for try_ in included_tries[1:])])})
+            cost = cost.model_copy(update={"total": total(try_.cost for try_ in included_tries)})
         overrides = {
             "problems": {
                 name: result.problems[name].model_copy(update={"n": n, "c": c, "compiled": None})

@@ -58,6 +58,16 @@ def test_the_result_says_how_far_the_run_is_and_nothing_is_written(store: RunSto
     assert files_in(tmp_path) == before
 
 
+def test_the_rates_and_the_first_try_have_the_counts_of_the_result(store: RunStore) -> None:
+    for index in range(2):
+        judge(store, sample(index))
+    judge(store, sample(0, "q"), Outcome.JUDGE_ERROR)
+    result = read_unfinished(store.files)
+    first = result.all_tries[1]
+    assert (result.rates["pass_rate"].samples, result.rates["pass@1"].samples) == (1, 2)
+    assert (first.unscored, first.missing, first.outcomes) == (1, 5, {"accepted": 2, "judge_error": 1})
+
+
 def test_a_run_is_running_then_stopped_then_finished(store: RunStore) -> None:
     assert state_of(store.files) is RunState.RUNNING
     store.close()
