@@ -62,8 +62,8 @@ def official_files(
             first_samples[item.sample.problem_id] = item
     answered = {name: first_samples[name] for name in asked if name in first_samples}
 
-    def ids_with(*outcomes: Outcome) -> set[str]:
-        return {name for name, item in answered.items() if item.verdict.outcome in outcomes}
+    def ids_with(outcome: Outcome) -> set[str]:
+        return {name for name, item in answered.items() if item.verdict.outcome is outcome}
 
     resolved, empty, errors = ids_with(Outcome.ACCEPTED), ids_with(Outcome.NO_CODE), ids_with(Outcome.BAD_EDIT)
     not_judged = ids_with(Outcome.JUDGE_ERROR)

@@ -6,7 +6,7 @@ resuming does not depend on it.
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from halo_forge.store.lines import decode_as, encode_line
@@ -33,7 +33,7 @@ class ProblemFacts:
     has_suffix: bool = False  # whether an answer fills a gap
     prompt_starts_program: bool = False
     is_long_context: bool = False
-    limits: LimitOverrides = LimitOverrides()
+    limits: LimitOverrides = field(default_factory=LimitOverrides)
     max_tokens: int | None = None  # the problem's own
 
     @classmethod
