@@ -171,7 +171,7 @@ class RunWatch:
 
 def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
     """As much of a problem as is needed to find the symptoms in its samples."""
-    if stored is None:  # tests call the entry point, so a completion ends with it
+    if stored is None or facts.prompt_starts_program is None:  # a completion still ends with the tested function
         stored = StoredProblem(facts.id, "", facts.language, tests=None if facts.entry_point is None else "")
     return Problem(
         facts.id,

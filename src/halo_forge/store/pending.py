@@ -31,7 +31,7 @@ class ProblemFacts:
     is_tree: bool = False  # whether an answer changes a project's files
     group: str | None = None
     has_suffix: bool = False  # whether an answer fills a gap
-    prompt_starts_program: bool = False
+    prompt_starts_program: bool | None = None  # None in the files of earlier releases
     is_long_context: bool = False
     limits: LimitOverrides = field(default_factory=LimitOverrides)
     max_tokens: int | None = None  # the problem's own

@@ -252,10 +252,11 @@ def test_a_line_has_every_field_of_a_sample_and_a_verdict_and_no_default_of_an_e
 def test_the_pending_result_is_read_back_until_there_is_a_result(files: RunFiles) -> None:
     problem = Problem("p", "", Language.C, "math", tests="x", entry_point="f", group="g")
     facts = ProblemFacts.of(problem), ProblemFacts.of(PROBLEM)
-    assert facts == (
+    assert tuple(replace(one, prompt_starts_program=None) for one in facts) == (
         ProblemFacts("p", problem.hash, Language.C, False, "math", "f", has_tests=True, is_tree=False, group="g"),
         ProblemFacts("p", PROBLEM.hash, Language.BASH, False, has_tests=False),
     )
+    assert [one.prompt_starts_program for one in facts] == [False, False]
     pending = PendingResult({"k": [1]}, facts, 4, (1, 2), ("pass^2",), Prices(1, 2))
     with RunStore.open(files.result, IDENTITY) as store:
         store.write_pending(pending)
