@@ -1,4 +1,4 @@
-"""SWE-bench's official files: writes a run's predictions and report, and reads published reports as results."""
+"""SWE-bench's official files: builds a run's predictions and report, and reads published reports as results."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
 _FOLDER_SUFFIX = ".swe-bench"
 _KIND_KEY = "official_report"  # only a published report has this key in `Result.run`; its value is one of these two:
-_LISTS_ALL = "all instances"  # the grader's report of a run, which names every submitted instance
+_LISTS_ALL = "all instances"  # the grader's report of a run, which names every graded instance
 _LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of logs, which may leave out failed instances
 # The instances that a report lists under these keys have failed, unless it also lists them as resolved.
-_GRADER_ID_KEYS: tuple[str, ...] = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
+_GRADER_ID_KEYS: tuple[str, ...] = ("completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
 
@@ -62,8 +62,8 @@ def official_files(
             first_samples[item.sample.problem_id] = item
     answered = {name: first_samples[name] for name in asked if name in first_samples}
 
-    def ids_with(*outcomes: Outcome) -> set[str]:
-        return {name for name, item in answered.items() if item.verdict.outcome in outcomes}
+    def ids_with(outcome: Outcome) -> set[str]:
+        return {name for name, item in answered.items() if item.verdict.outcome is outcome}
 
     resolved, empty, errors = ids_with(Outcome.ACCEPTED), ids_with(Outcome.NO_CODE), ids_with(Outcome.BAD_EDIT)
     not_judged = ids_with(Outcome.JUDGE_ERROR)
@@ -105,6 +105,8 @@ def read_report(data: JSONObject, source: Source) -> Result:
     """The result that a report states. As in the official rate, an instance with an error has failed."""
     if "resolved_ids" in data:  # the grader's report
         kind, failed_keys, resolved_key = _LISTS_ALL, _GRADER_ID_KEYS, "resolved_ids"
+        if "empty_patch_ids" not in data:  # otherwise these add only predictions that the grader was not asked to run
+            failed_keys += ("submitted_ids",)
     else:  # a leaderboard entry
         kind, failed_keys, resolved_key = _LISTS_RESOLVED, _LEADERBOARD_ID_KEYS, "resolved"
 
@@ -141,9 +143,10 @@ def read_logs(folder: str) -> Result | None:
 def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
     """Narrow each published report to the instances that halo-forge's own results have judged. The others are kept."""
     others = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
-    if not others:  # there are only reports, so use every instance that one of them names
-        others = [{name: count for result in results for name, count in (result.problems or {}).items()}]
-        if {result.run.get(_KIND_KEY) for result in results} == {_LISTS_RESOLVED}:
+    if not others:  # only reports name instances, so use those of the grader's reports, or else of all
+        graded = [result for result in results if result.run.get(_KIND_KEY) == _LISTS_ALL]
+        others = [{name: count for result in graded or results for name, count in (result.problems or {}).items()}]
+        if others[0] and not graded:
             notes.append("failed instances may be unlisted, so a rate may be too high; also name a run of your own")
     return [_narrowed(result, others, notes) if _KIND_KEY in result.run else result for result in results]
 

@@ -13,12 +13,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
-from halo_forge.problems import long_context
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.jsonl import StoredProblem, parse_stored
 from halo_forge.results.caveats import find_caveats
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
@@ -26,12 +27,14 @@ from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.identity import earlier_times, read_identity
+from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
-from halo_forge.types import JSONObject, Problem
+from halo_forge.types import Feedback, JSONObject, Problem, SamplingOverrides
 from halo_forge.types.project import Project, Tree
 
-_TRIES_FOLDER = re.compile(r"\.tries(\.old-\d+)?$")  # later tries, or their backup; they never get a result file
+# A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
+_LATER_TRY = re.compile(rf"\.tries(\.old-\d+)?/({'|'.join(Feedback)})-\d+\.[^/]*$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +45,12 @@ class Restart:
 def files_of_run(path: str | Path) -> RunFiles | None:
     """The files of a run, given the path of its result, its samples or its settings; ``None`` if there is no run."""
     name = os.fspath(path)
-    if os.path.isdir(name) or _TRIES_FOLDER.search(Path(name).absolute().parent.name):
+    if os.path.isdir(name) or _LATER_TRY.search(Path(name).absolute().as_posix()):
         return None
     name = re.sub(r"\.(samples\.jsonl|run\.json)$", ".json", name)
     stem = name.removesuffix(".json")  # --output takes "x" as well as "x.json", and both have the same other files
-    name = next(filter(os.path.isfile, (name, stem, f"{stem}.json")), name)
+    other_name = stem if starts_like_result(Path(stem)) else f"{stem}.json"
+    name = next(filter(os.path.isfile, (name, other_name)), name)
     try:
         files = RunFiles.of(Path(name))
         return files if files.run.is_file() and files.run.stat().st_size else None
@@ -98,7 +102,9 @@ class RunWatch:
         self._stamp = self._session_stamp()
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
-        self._problems = {facts.id: _bare_problem(facts, self._pending.run) for facts in self._pending.problems}
+        lines = intact_lines(self.files.problems, lambda raw: parse_stored(decode_line(raw)))
+        stored = {problem.id: problem for problem in lines}
+        self._problems = {facts.id: _bare_problem(facts, stored.get(facts.id)) for facts in self._pending.problems}
         self._summary = Summary(self._pending.problems, earlier_times(identity))
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
@@ -142,11 +148,11 @@ class RunWatch:
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         result = result.model_copy(update={"unfinished": progress})
-        no_problems = ProblemSet(name="", source="", problems=())  # their tests are not known here
+        no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
             problems = replace(no_problems, problems=tuple(self._problems.values()))
-            with self._reading():
+            with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
 
         path, name = self.files.result, self.files.result.name.removesuffix(".json")
@@ -163,24 +169,33 @@ class RunWatch:
             raise ResultFileError(f"{quote_path(str(self.files.run))} is damaged, so its run cannot be read") from None
 
 
-def _bare_problem(facts: ProblemFacts, run: JSONObject) -> Problem:
-    """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
-    bare = Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
-    if facts.entry_point is not None:  # tests call that function, so a completion ends with it
-        bare = replace(bare, tests="")
-    if facts.is_tree:
-        bare = replace(bare, project=Project(Tree(), editable=(), test=""))
-    if str(as_object(run.get("problems")).get("name")).startswith(long_context.NAME):
-        bare = replace(bare, prompt_tokens=0)
-    return replace(bare, suffix="", prompt_is_code=True) if facts.has_suffix else bare
+def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
+    """As much of a problem as is needed to find the symptoms in its samples."""
+    if stored is None or facts.prompt_starts_program is None:  # a completion still ends with the tested function
+        stored = StoredProblem(facts.id, "", facts.language, tests=None if facts.entry_point is None else "")
+    return Problem(
+        facts.id,
+        stored.prompt,
+        facts.language,
+        tests=stored.tests,
+        entry_point=facts.entry_point,
+        any_language=facts.any_language,
+        prompt_is_code=facts.prompt_starts_program or facts.has_suffix,
+        suffix="" if facts.has_suffix else None,
+        project=Project(Tree(), editable=(), test="") if facts.is_tree else None,
+        prompt_tokens=0 if facts.is_long_context else None,
+        limits=facts.limits,
+        sampling=SamplingOverrides(max_tokens=facts.max_tokens),
+    )
 
 
 def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
     """Reconstruct a missing ``x.pending.jsonl`` from the stored settings. The sample count may remain unknown."""
     problems = as_object(identity.get("problems"))
     samples_file = as_object(identity.get("samples_file"))
-    # The first releases did not list the problems.
-    hashes = as_object(problems.get("hashes")) or {name: None for name, _ in peek(files).judged}
+    if not (hashes := as_object(problems.get("hashes"))):  # the first releases did not list the problems
+        stored = peek(files)
+        hashes = {name: None for name, _ in stored.judged | stored.waiting}
     run = {
         **identity,
         "model": as_object(identity.get("model")) or {"name": samples_file.get("name")},

@@ -12,15 +12,18 @@ import pytest
 
 from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
 from halo_forge.errors import ResultFileError
+from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result, RunState, Unfinished
+from halo_forge.results.summary import summarize
 from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
 from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Feedback, FinishReason, Language, Outcome, Problem, SampleForm
+from halo_forge.types import Feedback, FinishReason, Language, LimitOverrides, Outcome, Problem, SampleForm
 from halo_forge.types.episode import Call, EpisodeProgress, Step
 from support.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
 
@@ -53,6 +56,16 @@ def test_the_result_says_how_far_the_run_is_and_nothing_is_written(store: RunSto
     assert [caveat.kind for caveat in result.caveats] == ["unfinished"]
     assert "between 12.5% and 87.5%" in result.warnings[0]
     assert files_in(tmp_path) == before
+
+
+def test_the_rates_and_the_first_try_have_the_counts_of_the_result(store: RunStore) -> None:
+    for index in range(2):
+        judge(store, sample(index))
+    judge(store, sample(0, "q"), Outcome.JUDGE_ERROR)
+    result = read_unfinished(store.files)
+    first = result.all_tries[1]
+    assert (result.rates["pass_rate"].samples, result.rates["pass@1"].samples) == (1, 2)
+    assert (first.unscored, first.missing, first.outcomes) == (1, 5, {"accepted": 2, "judge_error": 1})
 
 
 def test_a_run_is_running_then_stopped_then_finished(store: RunStore) -> None:
@@ -121,6 +134,11 @@ def test_a_stopped_run_of_an_earlier_release_has_no_total(store: RunStore) -> No
     assert str(read_unfinished(store.files).unfinished) == "stopped, 1 judged"
 
 
+def test_a_run_that_lists_no_problems_counts_all_waiting_samples() -> None:
+    result = read_unfinished(RunFiles.of(Path(__file__).parents[2] / "golden/runs/run.json"))
+    assert result.unfinished == Unfinished(state=RunState.STOPPED, judged=6, waiting=30)
+
+
 @pytest.mark.parametrize("name", ["x.json", "x.samples.jsonl", "saved.json"])
 def test_only_a_caller_that_asks_for_it_gets_an_unfinished_run(store: RunStore, tmp_path: Path, name: str) -> None:
     judge(store, sample(0))
@@ -164,6 +182,18 @@ def test_a_folder_is_not_taken_for_the_run_of_the_same_name(store: RunStore, tmp
     assert files_of_run(tmp_path / "x") is None
 
 
+def test_another_file_of_the_same_name_is_not_taken_for_the_result(store: RunStore, tmp_path: Path) -> None:
+    (tmp_path / "x").write_text("#!/bin/sh")
+    assert [result.path for result in load_results([tmp_path], unfinished=True).results] == [str(store.files.result)]
+    (tmp_path / "x").write_text('{"total": 1, "pass_at_k": {}}')  # as after --output x
+    assert files_of_run(store.files.run) == RunFiles.of(tmp_path / "x")
+
+
+def test_a_run_is_found_in_a_folder_that_is_named_like_one_of_tries(tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "two.tries" / "model-1.json", {"model": {}}) as opened:
+        assert files_of_run(opened.files.result) == opened.files
+
+
 def test_there_is_no_worst_case_while_the_problems_of_missing_samples_are_unknown(store: RunStore) -> None:
     store.write_pending(replace(PENDING, run={"model": {"name": "samples.jsonl"}}))
     judge(store, sample(0))
@@ -177,6 +207,32 @@ def test_a_completion_whose_function_has_ended_is_not_cut_off(store: RunStore) -
     assert [(one.kind, one.samples) for one in read_unfinished(store.files).caveats[1:]] == [("cut_off", 1)]
 
 
+FUNCTION = replace(PROBLEMS["p"], prompt="def f():\n", entry_point="f", prompt_is_code=True)
+C_FUNCTION = replace(FUNCTION, prompt="int f() {\n", language=Language.CPP, tests="}\nint main() { assert(f()); }")
+
+
+@pytest.mark.parametrize(
+    ("problem", "text", "finish", "outcome"),
+    [
+        (FUNCTION, "    pass\n", FinishReason.STOP, Outcome.WRONG_ANSWER),
+        (C_FUNCTION, "    return 0;\n}\nint g(", FinishReason.LENGTH, Outcome.WRONG_ANSWER),
+        (PROBLEMS["p"], "Do it. Please", FinishReason.LENGTH, Outcome.NO_CODE),
+        (replace(FUNCTION, limits=LimitOverrides(cpu_s=1)), "    f()\n", FinishReason.STOP, Outcome.TIME_LIMIT),
+    ],
+)
+def test_failures_are_explained_as_in_the_result(
+    store: RunStore, problem: Problem, text: str, finish: FinishReason, outcome: Outcome
+) -> None:
+    problems = tuple(replace(problem, id=name) for name in "pqr")
+    store.write_problems(map(to_stored, problems))
+    store.write_pending(replace(PENDING, problems=tuple(map(ProblemFacts.of, problems))))
+    for name in "pqr":
+        answer = replace(sample(0, name), text=text, form=SampleForm.COMPLETION, finish_reason=finish)
+        judge(store, answer, outcome)
+    final = summarize(ProblemSet("set", "here", problems), store.read_judged(), (1,), RUN, 3)
+    assert read_unfinished(store.files).caveats[1:] == tuple(one for one in final.caveats if one.kind != "in_process")
+
+
 def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     store.write_pending(replace(PENDING, run=RUN | {"tries": 2, "feedback": "full"}))
     for name in "pq":
@@ -186,6 +242,13 @@ def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     result = read_unfinished(store.files)
     assert [caveat.kind for caveat in result.caveats] == ["unfinished", "full_feedback"]
     assert (result.pass_after_tries[2], result.rates["pass_after_2"].low) == (1.0, None)
+
+
+def test_a_damaged_line_does_not_hide_a_run_with_later_tries(store: RunStore) -> None:
+    store.write_pending(replace(PENDING, run=RUN | {"tries": 2}))
+    store.files.samples.write_bytes(b"damaged\n" + judged_line(0))
+    store.files.tries.mkdir()
+    assert read_unfinished(store.files).passed == 1
 
 
 def test_a_later_try_is_no_stopped_run(store: RunStore) -> None:
@@ -203,11 +266,12 @@ def test_an_answer_to_a_project_is_cut_off_in_its_second_edit(store: RunStore) -
     assert [one.kind for one in read_unfinished(store.files).caveats[1:]] == ["cut_off"]
 
 
-@pytest.mark.parametrize(("name", "missing"), [("set", {"config": 1}), ("long-context-4000", {})])
+@pytest.mark.parametrize(("tokens", "missing"), [(None, {"config": 1}), (4000, {})])
 def test_importing_the_value_of_a_long_prompt_is_no_missing_package(
-    store: RunStore, name: str, missing: dict[str, int]
+    store: RunStore, tokens: int | None, missing: dict[str, int]
 ) -> None:
-    store.write_pending(replace(PENDING, run=RUN | {"problems": {"name": name}}))
+    facts = ProblemFacts.of(replace(PROBLEMS["p"], prompt_tokens=tokens))
+    store.write_pending(replace(PENDING, problems=(facts,), run=RUN | {"problems": {"name": "long-context-mine"}}))
     error = replace(verdict(sample(0), Outcome.RUNTIME_ERROR), detail="ModuleNotFoundError: No module named 'config'")
     store.add_judged(sample(0), error, TIMES)
     assert read_unfinished(store.files).missing_modules == missing
