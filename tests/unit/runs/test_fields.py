@@ -51,6 +51,10 @@ def test_values_are_normalised() -> None:
     assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
 
 
+def test_a_day_may_be_a_date() -> None:
+    assert spec(since=date(2025, 1, 2), until=date(2025, 3, 4)) == spec(since="2025-01-02", until="2025-03-04")
+
+
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fields, "find_spec", {"mlflow": "installed"}.get)
     assert fields.check_trackers("mlflow, mlflow") == ("mlflow",)
