@@ -34,8 +34,8 @@ from halo_forge.report.tracking.base import TRACKERS
 
 SCRIPTED = "scripted:"  # the prefix of a --model that replays answers from a file
 _MAX_SHARDS = 100_000
-# Words such as flex, none or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused as bad JSON.
-_BARE_WORD = re.compile(r"none|(?!(?i:true|false|null|none)$)[A-Za-z][\w./:-]*")
+# Words such as flex, none, 24h or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused.
+_BARE_WORD = re.compile(r"none|\d+[a-z]+|(?!(?i:true|false|null|none)$)[^\W\d][\w./:-]*")
 _RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
     **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),

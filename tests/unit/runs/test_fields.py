@@ -37,6 +37,7 @@ def test_request_fields_are_json_or_plain_words() -> None:
     typed = ["a=org/flex", "b=true", "c=null", "d=none", "e=1", 'f={"x": "y=z"}']
     parsed = {"a": "org/flex", "b": True, "c": None, "d": "none", "e": 1, "f": {"x": "y=z"}}
     assert fields.parse_request_fields(typed) == fields.parse_request_fields(parsed) == parsed
+    assert fields.parse_request_fields(["a=24h", "b=über", "c=1e3"]) == {"a": "24h", "b": "über", "c": 1000}
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
 
 
