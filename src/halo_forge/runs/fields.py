@@ -34,6 +34,7 @@ from halo_forge.report.tracking.base import TRACKERS
 
 SCRIPTED = "scripted:"  # the prefix of a --model that replays answers from a file
 _MAX_SHARDS = 100_000
+_AS_JSON = bool | list | tuple | dict | None  # engine options that `str` would write in Python's syntax
 # Words such as flex, none, 24h or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused.
 _BARE_WORD = re.compile(r"none|\d+[a-z]+|(?!(?i:true|false|null|none)$)[^\W\d][\w./:-]*")
 _RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
@@ -213,7 +214,7 @@ def _assignments(value: object, option: str, form: str) -> dict[str, str]:
 def parse_engine_options(value: object) -> dict[str, str]:
     """Engine options, given as a mapping or as texts ``KEY=VALUE``. The engine checks whether it knows the keys."""
     if isinstance(value, Mapping):
-        return {key: text if isinstance(text, str) else json.dumps(text, default=str) for key, text in value.items()}
+        return {k: json.dumps(v, default=str) if isinstance(v, _AS_JSON) else str(v) for k, v in value.items()}
     return _assignments(value, "--engine-option", "KEY=VALUE")
 
 

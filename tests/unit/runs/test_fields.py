@@ -43,7 +43,8 @@ def test_request_fields_are_json_or_plain_words() -> None:
 
 def test_values_are_normalised() -> None:
     assert fields.parse_engine_options(["a=b=c", "d="]) == {"a": "b=c", "d": ""}
-    assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": '"p"'}
+    assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": "p"}
+    assert fields.parse_engine_options({"a": np.int64(4), "b": {"c": None}}) == {"a": "4", "b": '{"c": null}'}
     assert (fields.parse_ks("5,1,5"), fields.parse_ks(3)) == ((5, 1), (3,))
     assert fields.expand_user_path("scripted:~/m") == f"scripted:{Path.home()}/m"
     assert (spec(shard="01/1").shard, fields.Shard.parse("3/100000")) == ("1/1", (3, 100_000))
