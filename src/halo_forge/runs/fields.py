@@ -130,7 +130,7 @@ def path_or_rows(value: Any) -> Any:
     """Keep a path as it is; convert a list, data set or data frame to JSON rows without their empty cells."""
     if isinstance(value, str | os.PathLike):
         return value
-    if hasattr(value, "iloc"):  # iterating over a data frame gives the names of its columns
+    if hasattr(value, "iterrows"):  # iterating over a data frame gives the names of its columns
         value = value.to_dict("records")
     if isinstance(value, Mapping) or not isinstance(value, Iterable):
         raise UserError(f"--prompts is a {type(value).__name__}; give a name, a file, or a list of dicts")
@@ -140,16 +140,16 @@ def path_or_rows(value: Any) -> Any:
 def _json_row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
         raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
-    # pandas has NaN in an empty cell, or NaT in a column of dates. Only these differ from themselves.
-    nan_keys = {key for key, cell in row.items() if isinstance(cell, float | date) and cell != cell}
-    non_empty_cells = {key: cell for key, cell in row.items() if cell is not None and key not in nan_keys}
     try:
-        return json.loads(json.dumps(non_empty_cells, default=_as_json_value))
+        cells = json.loads(json.dumps(dict(row), default=_as_json_value))
     except (TypeError, ValueError, RecursionError) as error:
         raise UserError(f"--prompts: item {number} cannot be written as JSON: {error}") from None
+    return {key: cell for key, cell in cells.items() if cell is not None and cell == cell}  # NaN differs from itself
 
 
 def _as_json_value(value: Any) -> object:
+    if type(value).__name__ in ("NAType", "NaTType"):  # an empty cell of pandas
+        return None
     if hasattr(value, "tolist"):  # a numpy value
         return value.tolist()
     if isinstance(value, date):

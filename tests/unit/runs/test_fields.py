@@ -27,10 +27,15 @@ def spec(**settings: Any) -> RunSpec:
 
 def test_rows_become_json_without_their_empty_cells() -> None:
     row = {"a": np.arange(2), "b": date(2025, 1, 2), "c": None, "d": float("nan"), "e": 0.5}
-    frame = SimpleNamespace(iloc=None, to_dict={"records": [row]}.get)
+    frame = SimpleNamespace(iterrows=None, to_dict={"records": [row]}.get)
     assert (
         fields.path_or_rows(iter([row])) == fields.path_or_rows(frame) == ({"a": [0, 1], "b": "2025-01-02", "e": 0.5},)
     )
+
+
+def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
+    rows = pd.Series([{"a": 1, "b": pd.NA, "c": np.float32("nan")}])
+    assert fields.path_or_rows(rows) == ({"a": 1},)
 
 
 def test_request_fields_are_json_or_plain_words() -> None:
