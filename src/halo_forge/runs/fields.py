@@ -65,7 +65,8 @@ class Settings(BaseModel, frozen=True):
             settings = validate(values)
         except ValidationError as error:
             first = error.errors()[0]
-            name, why = str(first["loc"][0]), first["msg"].replace("Input should be", "give")
+            name = str(first["loc"][0])
+            why = first["msg"].replace("Input should be", "give").replace("an instance of Sequence", "a list")
             if any(detail["type"] == "path_type" and detail["loc"][0] == name for detail in error.errors()):
                 why = "give the path of a file with one id on each line" if name == "only" else "give a path"
             if first["type"] == "missing":
@@ -90,7 +91,7 @@ def allowed(is_allowed: Callable[[Any], bool], advice: str, fault: str | None = 
 
     def check(value: Any, info: ValidationInfo) -> Any:
         if value is not None and not is_allowed(value):
-            shown = f"{value:g}" if isinstance(value, float) else value
+            shown = f"{value:.15g}" if isinstance(value, float) else value
             argument = f"{option_of(str(info.field_name))} {shown}"
             raise UserError(f"{argument}: {advice}" if fault is None else f"{argument} {fault}; {advice}")
         return value

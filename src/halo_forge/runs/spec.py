@@ -323,9 +323,9 @@ class RunSpec(RunSettings, frozen=True):
     @model_validator(mode="after")
     def _check_sample_source(self) -> Self:
         if self.samples_file is None:
-            self._check_samples_each()
             if callable(self.model):
                 self._check_function()
+            self._check_samples_each()
             return self
         for name in self.given():
             if name not in (*ScoreSettings.model_fields, "prompts", "samples_file"):
