@@ -120,7 +120,7 @@ class FromModel:
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_overrides()
-        sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
+        sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.selection, listener))
         self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
         self._set_problems(chosen)

@@ -195,7 +195,7 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
     if not pool:
         raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
     if len(pool) < count:
-        raise UserError(f"--n-few-shot {count} is more than the {len(pool)} problems of {file} that have a solution")
+        raise UserError(f"--n-few-shot {count}: {file} has only {pluralise(len(pool), 'problem')} with a solution")
     needed = {problem.language for problem in problems.problems}
     offered = {problem.language for problem in pool}
     if needed.isdisjoint(offered):
@@ -207,7 +207,7 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
     for problem in problems.problems:
         if (got := len(few_shot.shots_for(problem))) < count:
             raise UserError(
-                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get {got} others; "
+                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get only {got}; "
                 "add examples, or lower it"
             )
     return few_shot if count else None

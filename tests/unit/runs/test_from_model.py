@@ -181,6 +181,12 @@ def test_the_result_keeps_the_warning_that_a_server_may_have_changed(monkeypatch
         assert run(samples=2)[0].warnings[0].startswith("the server's model may have changed")
 
 
+def test_examples_that_suit_a_set_suit_each_of_its_shards(engine: FakeEngine) -> None:
+    write_lines("p.jsonl", [problem("a"), problem("b", language="c")])
+    write_problems("x", "s.jsonl", solution="x", language="c")
+    assert plan(few_shot="s.jsonl", n_few_shot=1, shard="1/2").runs[0].problems == 1
+
+
 def test_long_context_problems_that_do_not_fit_are_left_out(
     engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -78,8 +78,8 @@ def test_few_shot_examples_need_solutions_in_the_language_of_the_problems() -> N
 
     write_lines("s.jsonl", [problem("b", solution="x"), problem("x", solution="x"), problem("y")])
     assert ([one.id for one in shots(1).pool], shots(0)) == (["b", "x"], None)
-    assert refusal(shots, 2).startswith("--n-few-shot 2: problem 'b' is in s.jsonl itself and would get 1 others;")
-    assert refusal(shots, 3) == "--n-few-shot 3 is more than the 2 problems of s.jsonl that have a solution"
+    assert refusal(shots, 2).startswith("--n-few-shot 2: problem 'b' is in s.jsonl itself and would get only 1;")
+    assert refusal(shots, 3) == "--n-few-shot 3: s.jsonl has only 2 problems with a solution"
 
 
 def test_a_built_in_model_is_downloaded_with_progress_or_replaced_by_its_fallback(
