@@ -33,6 +33,11 @@ def test_values_may_be_written_as_options_or_as_python_has_them() -> None:
     assert spec(output="~/x/").output == f"{Path.home()}/x/"
 
 
+def test_a_metric_keeps_the_digits_of_its_threshold() -> None:
+    names = ("g-pass@3_0.6666666", "g-pass@3_0.00001", "g-pass@10_1")  # 0.666667 of 3 samples would be all three
+    assert spec(metrics=names).metrics == names
+
+
 def test_the_user_comes_before_the_protocol_and_that_before_the_defaults() -> None:
     assert spec().sampling_settings() == SamplingSettings()
     given = spec(protocol="evalplus", top_p=0.5, seed=0)
