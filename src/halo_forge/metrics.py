@@ -417,9 +417,8 @@ def _g_pass(k: str, threshold: str) -> Metric:
     if not 0 < tau <= 1:
         raise ValueError(f"'g-pass@{k}_{threshold}': tau must be above 0 and at most 1")
     meaning = f"chance that at least {100 * tau:.4g}% of {k} samples {{right}}"
-    return Metric(
-        f"g-pass@{k}_{tau:.9f}".rstrip("0").rstrip("."), int(k), meaning, lambda n, c, k: g_pass_at_k(n, c, k, tau)
-    )
+    name = f"g-pass@{k}_{tau:.9f}".rstrip("0").rstrip(".")  # with all digits, because a spec parses it again
+    return Metric(name, int(k), meaning, lambda n, c, k: g_pass_at_k(n, c, k, tau))
 
 
 def _same_at_k(k: str) -> Metric:
