@@ -92,9 +92,12 @@ def test_other_examples_are_another_run(ready: CommandLine) -> None:
         (("--n-few-shot", "-1", "--few-shot", "shots.jsonl"), "give 0 (no examples) or more"),
         (
             ("--n-few-shot", "4", "--few-shot", "shots.jsonl"),
-            "--n-few-shot 4 is more than the 3 problems of shots.jsonl",
+            "--n-few-shot 4: shots.jsonl has only 3 problems",
         ),
-        (("--n-few-shot", "3", "--few-shot", "shots.jsonl"), "problem 'p1' is in shots.jsonl itself and would get 2"),
+        (
+            ("--n-few-shot", "3", "--few-shot", "shots.jsonl"),
+            "problem 'p1' is in shots.jsonl itself and would get only 2",
+        ),
         (("--n-few-shot", "1", "--few-shot", "problems.jsonl"), "problems.jsonl: no problem in it has a solution"),
         (("--n-few-shot", "1", "--few-shot", "shot.jsonl"), "did you mean shots.jsonl?"),
         (("--n-few-shot", "1", "--few-shot", "bare.jsonl"), "bare.jsonl is cpp, and the problems are python"),
