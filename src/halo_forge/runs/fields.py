@@ -34,8 +34,9 @@ from halo_forge.report.tracking.base import TRACKERS
 
 SCRIPTED = "scripted:"  # the prefix of a --model that replays answers from a file
 _MAX_SHARDS = 100_000
-# Words such as flex, none or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused as bad JSON.
-_BARE_WORD = re.compile(r"none|(?!(?i:true|false|null|none)$)[A-Za-z][\w./:-]*")
+_AS_JSON = bool | list | tuple | dict | None  # engine options that `str` would write in Python's syntax
+# Words such as flex, none, 24h or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused.
+_BARE_WORD = re.compile(r"none|\d+[a-z]+|(?!(?i:true|false|null|none)$)[^\W\d][\w./:-]*")
 _RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
     **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),
@@ -64,7 +65,8 @@ class Settings(BaseModel, frozen=True):
             settings = validate(values)
         except ValidationError as error:
             first = error.errors()[0]
-            name, why = str(first["loc"][0]), first["msg"].replace("Input should be", "give")
+            name = str(first["loc"][0])
+            why = first["msg"].replace("Input should be", "give").replace("an instance of Sequence", "a list")
             if any(detail["type"] == "path_type" and detail["loc"][0] == name for detail in error.errors()):
                 why = "give the path of a file with one id on each line" if name == "only" else "give a path"
             if first["type"] == "missing":
@@ -89,7 +91,7 @@ def allowed(is_allowed: Callable[[Any], bool], advice: str, fault: str | None = 
 
     def check(value: Any, info: ValidationInfo) -> Any:
         if value is not None and not is_allowed(value):
-            shown = f"{value:g}" if isinstance(value, float) else value
+            shown = f"{value:.15g}" if isinstance(value, float) else value
             argument = f"{option_of(str(info.field_name))} {shown}"
             raise UserError(f"{argument}: {advice}" if fault is None else f"{argument} {fault}; {advice}")
         return value
@@ -129,7 +131,7 @@ def path_or_rows(value: Any) -> Any:
     """Keep a path as it is; convert a list, data set or data frame to JSON rows without their empty cells."""
     if isinstance(value, str | os.PathLike):
         return value
-    if hasattr(value, "iloc"):  # iterating over a data frame gives the names of its columns
+    if hasattr(value, "iterrows"):  # iterating over a data frame gives the names of its columns
         value = value.to_dict("records")
     if isinstance(value, Mapping) or not isinstance(value, Iterable):
         raise UserError(f"--prompts is a {type(value).__name__}; give a name, a file, or a list of dicts")
@@ -139,16 +141,16 @@ def path_or_rows(value: Any) -> Any:
 def _json_row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
         raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
-    # pandas has NaN in an empty cell, or NaT in a column of dates. Only these differ from themselves.
-    nan_keys = {key for key, cell in row.items() if isinstance(cell, float | date) and cell != cell}
-    non_empty_cells = {key: cell for key, cell in row.items() if cell is not None and key not in nan_keys}
     try:
-        return json.loads(json.dumps(non_empty_cells, default=_as_json_value))
+        cells = json.loads(json.dumps(dict(row), default=_as_json_value))
     except (TypeError, ValueError, RecursionError) as error:
         raise UserError(f"--prompts: item {number} cannot be written as JSON: {error}") from None
+    return {key: cell for key, cell in cells.items() if cell is not None and cell == cell}  # NaN differs from itself
 
 
 def _as_json_value(value: Any) -> object:
+    if type(value).__name__ in ("NAType", "NaTType"):  # an empty cell of pandas
+        return None
     if hasattr(value, "tolist"):  # a numpy value
         return value.tolist()
     if isinstance(value, date):
@@ -213,7 +215,7 @@ def _assignments(value: object, option: str, form: str) -> dict[str, str]:
 def parse_engine_options(value: object) -> dict[str, str]:
     """Engine options, given as a mapping or as texts ``KEY=VALUE``. The engine checks whether it knows the keys."""
     if isinstance(value, Mapping):
-        return {key: text if isinstance(text, str) else json.dumps(text, default=str) for key, text in value.items()}
+        return {k: json.dumps(v, default=str) if isinstance(v, _AS_JSON) else str(v) for k, v in value.items()}
     return _assignments(value, "--engine-option", "KEY=VALUE")
 
 

@@ -119,8 +119,8 @@ class ScoreSettings(JudgingSettings, frozen=True):
     protocol: Annotated[str | None, parsed_by(lambda name: find_protocol(str(name)).name)] = None
     limit: int | None = None
     only: PathName | None = None
-    since: str | None = None
-    until: str | None = None
+    since: Annotated[str | None, parsed_by(str)] = None  # TOML reads an unquoted day as a date
+    until: Annotated[str | None, parsed_by(str)] = None
     shuffle: Annotated[int | None, at_least(0)] = None
     shard: Annotated[str | None, parsed_by(lambda text: str(Shard.parse(text)))] = None
     k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(parse_ks(ks))))] = None
@@ -323,9 +323,9 @@ class RunSpec(RunSettings, frozen=True):
     @model_validator(mode="after")
     def _check_sample_source(self) -> Self:
         if self.samples_file is None:
-            self._check_samples_each()
             if callable(self.model):
                 self._check_function()
+            self._check_samples_each()
             return self
         for name in self.given():
             if name not in (*ScoreSettings.model_fields, "prompts", "samples_file"):

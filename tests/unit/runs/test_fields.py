@@ -27,28 +27,39 @@ def spec(**settings: Any) -> RunSpec:
 
 def test_rows_become_json_without_their_empty_cells() -> None:
     row = {"a": np.arange(2), "b": date(2025, 1, 2), "c": None, "d": float("nan"), "e": 0.5}
-    frame = SimpleNamespace(iloc=None, to_dict={"records": [row]}.get)
+    frame = SimpleNamespace(iterrows=None, to_dict={"records": [row]}.get)
     assert (
         fields.path_or_rows(iter([row])) == fields.path_or_rows(frame) == ({"a": [0, 1], "b": "2025-01-02", "e": 0.5},)
     )
+
+
+def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
+    rows = pd.Series([{"a": 1, "b": pd.NA, "c": np.float32("nan")}])
+    assert fields.path_or_rows(rows) == ({"a": 1},)
 
 
 def test_request_fields_are_json_or_plain_words() -> None:
     typed = ["a=org/flex", "b=true", "c=null", "d=none", "e=1", 'f={"x": "y=z"}']
     parsed = {"a": "org/flex", "b": True, "c": None, "d": "none", "e": 1, "f": {"x": "y=z"}}
     assert fields.parse_request_fields(typed) == fields.parse_request_fields(parsed) == parsed
+    assert fields.parse_request_fields(["a=24h", "b=über", "c=1e3"]) == {"a": "24h", "b": "über", "c": 1000}
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
 
 
 def test_values_are_normalised() -> None:
     assert fields.parse_engine_options(["a=b=c", "d="]) == {"a": "b=c", "d": ""}
-    assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": '"p"'}
+    assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": "p"}
+    assert fields.parse_engine_options({"a": np.int64(4), "b": {"c": None}}) == {"a": "4", "b": '{"c": null}'}
     assert (fields.parse_ks("5,1,5"), fields.parse_ks(3)) == ((5, 1), (3,))
     assert fields.expand_user_path("scripted:~/m") == f"scripted:{Path.home()}/m"
     assert (spec(shard="01/1").shard, fields.Shard.parse("3/100000")) == ("1/1", (3, 100_000))
     assert spec(time_limit=2).judge_config(Limits(memory_mb=99)).limits == Limits(cpu_s=2, memory_mb=99)
     assert spec(python="env/bin/python").judge_config(Limits(cpu_s=9)).python == "env/bin/python"
     assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
+
+
+def test_a_day_may_be_a_date() -> None:
+    assert spec(since=date(2025, 1, 2), until=date(2025, 3, 4)) == spec(since="2025-01-02", until="2025-03-04")
 
 
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
