@@ -108,14 +108,13 @@ class Suite:
 def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_line: Mapping[str, Any]) -> str | None:
     """The name of the suite's model or benchmark that the command-line option `key` selects; ``None`` if none matches.
 
-    Without that option, the only entry is selected. Raises `UserError` if there are several.
+    Without that option, the only entry is selected. Raises `UserError` if several match.
     """
-    if key in command_line:
-        matching_names = (name for name, entry in entries.items() if entry[key] == command_line[key])
-        return command_line[key] if command_line[key] in entries else next(matching_names, None)
-    if len(entries) > 1:
-        raise UserError(f"the file has several: {', '.join(entries)}; choose one with --{key}, or run benchmark suite")
-    return next(iter(entries), None)
+    given = command_line.get(key)
+    names = [given] if given in entries else [name for name, entry in entries.items() if given in (None, entry[key])]
+    if len(names) > 1:
+        raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
+    return next(iter(names), None)
 
 
 def _merge(*layers: Mapping[str, Any]) -> dict[str, Any]:

@@ -69,6 +69,8 @@ def test_one_run_of_a_suite() -> None:
     assert read.one_run({"model": "c.gguf"}) == {"seed": 3, "prompts": "demo", "model": "c.gguf"}
     with pytest.raises(UserError, match="has several: a, b; choose one with --model"):
         read.one_run({})
+    with pytest.raises(UserError, match="has several: cold, hot; choose one with --model"):
+        suite('[models]\ncold = "a.gguf"\nother = "b.gguf"\nhot = "a.gguf"').one_run({"model": "a.gguf"})
 
 
 @pytest.mark.parametrize(
