@@ -141,8 +141,6 @@ def within(location: str) -> Iterator[None]:
 def read_settings(path: str, keys: Collection[str], manual: str) -> dict[str, Any]:
     """The settings in the TOML file of a command that takes `keys`. Errors point to the page `manual`."""
     content = read_toml(path, manual)
-    if "continue" in content:  # the one option whose name Python does not allow for a field
-        content["continue_training"] = content.pop("continue")
     with within(quote_path(path)):
         return _parse_table(content, keys, os.path.dirname(path), known=keys)
 
@@ -173,13 +171,13 @@ def _parse_table(
     """Validate a TOML table's keys and convert them to field names. Input paths are looked up in `folder`."""
     settings: dict[str, Any] = {}
     for key, value in table.items():
-        name = str(key).replace("-", "_")
+        name = "continue_training" if key == "continue" else str(key).replace("-", "_")  # a keyword can't name a field
         if name in settings:
             raise UserError(f"{name} is given twice; give it once")
-        if name in _COMMAND_LINE_ONLY:
-            raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in known:
             raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*known, *other_keys])}")
+        if name in _COMMAND_LINE_ONLY:
+            raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")

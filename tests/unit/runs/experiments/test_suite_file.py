@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import UserError
-from halo_forge.runs.experiments.suite_file import Suite, read_suite
+from halo_forge.runs.experiments.suite_file import Suite, read_settings, read_suite
 
 BOTH = 'models = ["a.gguf", "b.gguf"]\nbenchmarks = ["demo"]\n'
 
@@ -181,6 +181,13 @@ def test_the_advice_fits_the_mistake(content: dict[str, object], message: str) -
     with pytest.raises(UserError) as caught:
         read_suite(content).specs()
     assert str(caught.value) == f"suite: {message}"
+
+
+@pytest.mark.parametrize("key", ["continue", "rejudge"])
+def test_an_option_that_the_command_lacks_is_refused_as_it_was_written(key: str) -> None:
+    Path("t.toml").write_text(f"{key} = true")
+    with pytest.raises(UserError, match=f"there is no setting '{key}'$"):
+        read_settings("t.toml", ["model"], "the manual")
 
 
 def test_one_sample_or_temperature_0_keeps_greedy() -> None:
