@@ -214,8 +214,9 @@ def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str
             if key not in entry:
                 raise UserError(f'{key} is missing; add {key} = "…"')
             name = _default_name(entry, key) if explicit_name is None else str(explicit_name)
-            if safe_name(name).casefold() in (safe_name(other).casefold() for other in entries):
-                raise UserError(f'an earlier one is called {quote(name)} too; add name = "…"')
+            for other in entries:
+                if safe_name(other).casefold() == safe_name(name).casefold():
+                    raise UserError(f'it would share its files with the earlier {quote(other)}; give name = "…"')
             entries[name] = entry
     return entries
 
