@@ -76,8 +76,8 @@ class Suite:
     def is_named_by_server(self, model: str) -> bool:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
         entry = self.models[model]
-        # In http://host/v1#NAME, the user has named the model.
-        is_address = isinstance(entry["model"], str) and "://" in entry["model"] and "#" not in entry["model"]
+        source = str(entry["model"])
+        is_address = ("://" in source or source.startswith("@")) and "#" not in source  # with #NAME, the user names it
         return is_address and "model_name" not in entry and model == _default_name(entry, "model")
 
     def specs(self, **changes: Any) -> dict[tuple[str, str], RunSpec]:

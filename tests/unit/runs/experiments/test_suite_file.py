@@ -202,6 +202,7 @@ def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
     Path("evals/hosts.txt").touch()
     read = suite('model = "@hosts.txt"\ncluster = "@hosts.txt"', "evals/s.toml")
     assert read.shared == {"model": "@evals/hosts.txt", "cluster": "@evals/hosts.txt"}
+    assert suite('models = ["@hosts.txt"]').is_named_by_server("@hosts.txt")
 
 
 def test_the_alias_of_a_cycle_is_found_in_the_folder_of_the_suite() -> None:
