@@ -58,7 +58,9 @@ class Suite:
     @property
     def folder(self) -> Path:
         """Where the results of the suite are."""
-        return Path(self.shared.get("output", Path("results", safe_name(Path(self.origin).stem))))
+        if (output := self.shared.get("output")) in ("", "-"):
+            raise UserError(f"--output '{output}' names no folder; try --output results/x")
+        return Path(output or Path("results", safe_name(Path(self.origin).stem)))
 
     def with_outputs(self, output: str | os.PathLike[str] | None, html: str | os.PathLike[str] | None) -> Suite:
         """A copy of the suite with another output folder and HTML report; ``None`` keeps the current one."""

@@ -83,6 +83,8 @@ def test_one_run_of_a_suite() -> None:
         (f"top-p = 1\ntop_p = 1\n{BOTH}", "top_p is given twice"),
         (f"fresh = true\n{BOTH}", "fresh would apply whenever the run is resumed"),
         (f"output = 3\n{BOTH}", "output and html are paths"),
+        (f'output = ""\n{BOTH}', "--output '' names no folder"),
+        (f'output = "-"\n{BOTH}', "--output '-' names no folder"),
         (f'model = "c.gguf"\n{BOTH}', "there are both model and models"),
         ('models = "a.gguf"', "models has to be a list"),
         ("models = [3]", "entry 1 of models: model is no text"),
