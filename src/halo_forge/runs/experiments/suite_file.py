@@ -10,6 +10,7 @@ import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from datetime import date
 from pathlib import Path
 from typing import Any
 
@@ -183,8 +184,12 @@ def _parse_table(
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
-        expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
-        settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
+        if name in _PATH_KEYS:
+            settings[name] = _path_in_folder(expand_user_path(value), folder)
+        elif name in _SUITE_KEYS:
+            settings[name] = expand_user_path(value)
+        else:
+            settings[name] = value.isoformat() if isinstance(value, date) else value  # since = 2025-01-31
     return settings
 
 

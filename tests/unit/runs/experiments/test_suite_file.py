@@ -62,6 +62,10 @@ def test_files_are_looked_for_beside_the_suite_and_names_have_no_credentials() -
     assert [(spec.model, spec.prompts) for spec in specs.values()][:2] == [("evals/a.gguf", "demo"), ("org/b", "demo")]
 
 
+def test_a_date_needs_no_quotes() -> None:
+    assert suite(f"since = 2025-01-31\n{BOTH}").specs()["a", "demo"].since == "2025-01-31"
+
+
 def test_one_run_of_a_suite() -> None:
     read = suite(f'seed = 3\noutput = "out"\n{BOTH}')
     for named in ("b", "b.gguf"):
