@@ -11,7 +11,6 @@ import contextlib
 import hashlib
 import math
 import threading
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -96,9 +95,7 @@ def run_suite(
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
     if not results:
         raise SuiteFailed("no run of the suite has a result; fix the causes above, and run the same command again")
-    names = _row_names(suite, results)
-    rows = {(names[model], benchmark): result for (model, benchmark), result in results.items()}
-    table = _table(rows, [specs[cell] for cell in results])
+    table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
     table = replace(table, remarks=(*failed, *table.remarks))
     if page is not None:
@@ -189,14 +186,17 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
     return ask
 
 
-def _row_names(suite: Suite, results: Mapping[_Cell, Result]) -> dict[str, str]:
-    """For each model of the suite, the name of its row. Servers with the same model keep their addresses too."""
-    names = {model: model for model in suite.models}
-    for (model, _), result in results.items():
-        if suite.is_named_by_server(model):
-            names[model] = result.model or model
-    uses = Counter(names.values())
-    return {model: name if name == model or uses[name] == 1 else f"{name} ({model})" for model, name in names.items()}
+def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, Result]:
+    """The results with a server's model in place of its address. Servers with the same model keep their addresses too.
+
+    Each cell is named on its own, because a server may have had another model for another benchmark.
+    """
+    names = {cell: (suite.is_named_by_server(cell[0]) and result.model) or cell[0] for cell, result in results.items()}
+    rows = {}
+    for (model, benchmark), name in names.items():
+        is_shared = any(other != model and name == other_name for (other, _), other_name in names.items())
+        rows[f"{name} ({model})" if is_shared and name != model else name, benchmark] = results[model, benchmark]
+    return rows
 
 
 def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard:
