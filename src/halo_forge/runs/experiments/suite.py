@@ -200,11 +200,12 @@ def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, R
 
 
 def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard:
-    """Build a suite's leaderboard, with the k values and metrics requested for all its runs, or else with pass@1.
+    """Build a suite's leaderboard, with the requested k values and metrics that all its runs have, or else pass@1.
 
     As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
     """
-    ks = [k for k in specs[0].k or () if all(result.pass_at_k.get(k) is not None for result in results.values())]
+    requested_ks = sorted({k for spec in specs for k in spec.k or ()})
+    ks = [k for k in requested_ks if all(result.pass_at_k.get(k) is not None for result in results.values())]
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
     # All cells share their settings. If unjudged problems still make them incomparable, the table says so.
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)

@@ -97,6 +97,13 @@ def test_a_complete_cell_runs_again_if_the_user_asks_or_its_result_has_changed(c
     assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p"]
 
 
+def test_the_ranking_does_not_depend_on_the_order_of_the_benchmarks() -> None:
+    write_problems("a", "q.jsonl")
+    benchmarks = ["p.jsonl", {"prompts": "q.jsonl", "k": 5}]
+    for order in (benchmarks, benchmarks[::-1]):
+        assert measured(suite(BAD, samples=5, benchmarks=order))[0].table.ks == (5,)
+
+
 def test_a_failing_cell_stops_no_other() -> None:
     def broken(messages: list[dict[str, str]]) -> str:
         raise KeyError(len(messages))
