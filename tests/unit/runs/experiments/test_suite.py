@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, SuiteFailed
+from halo_forge.models import fim
 from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
@@ -145,6 +146,15 @@ def test_new_cells_get_the_prompts_of_the_started_ones() -> None:
     assert events.notes[0] == f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}"
     assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
     assert cells(measured(suite(BAD, M, samples=1))[1])[1] == "[2/2] m on p: complete"
+
+
+def test_a_cell_with_a_detected_template_is_complete_after_its_first_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fim, "known_tokens", lambda engine, texts: fim.tokens_of("glm"))
+    write_lines("p.jsonl", [problem("a", suffix="\n")])
+    with serving() as server:
+        gaps = suite(server.url, samples=1)
+        measured(gaps)
+    assert ": complete" in cells(measured(gaps)[1])[0]
 
 
 def test_a_complete_cell_gets_the_new_categories_of_its_problems() -> None:
