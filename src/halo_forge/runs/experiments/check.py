@@ -22,7 +22,7 @@ from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
-from halo_forge.types.plan import DryRun, RunPlan
+from halo_forge.types.plan import DryRun, Precision, RunPlan
 from halo_forge.version import JUDGE_REVISION, __version__
 
 _PROBLEM_SELECTION_SETTINGS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
@@ -70,7 +70,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     for title, spec in specs.items():
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
-    digests, runs, precisions = {}, {}, []
+    digests, runs = {}, {}
+    precisions: dict[str, list[Precision]] = {}  # by problems, since models may differ in their workers or cluster
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
         with contextlib.ExitStack() as stack:
@@ -78,7 +79,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 chosen = choose_problems(first)
                 context = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
-            by_model = []
+            by_model = precisions.setdefault(chosen.problems.hash, [])
             for title in titles:
                 if cancel.is_set():
                     raise Cancelled("stopped")
@@ -92,9 +93,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, judging, sampling)
                 by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
-            # The plan shows the precision of the least precise model.
-            precisions.append(max(by_model, key=lambda precision: precision.smallest_difference or math.inf))
-    return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(precisions)), digests)
+    least_precise = (max(group, key=lambda one: one.smallest_difference or math.inf) for group in precisions.values())
+    return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(least_precise)), digests)
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:

@@ -190,7 +190,7 @@ def test_a_server_that_has_changed_its_model_gets_a_row_for_each() -> None:
 def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[Any]) -> None:
     write_problems("abcdefgh")
     before = files_in()
-    three = suite(M, BAD, {"name": "more", "model": M, "samples": 4})
+    three = suite(M, BAD, {"name": "more", "model": M, "samples": 4, "workers": 2})
     plan = plan_suite(three, ignore, threading.Event(), fresh=True, rejudge=True)
     assert [(one.title, one.samples) for one in plan.runs] == [("m on p", 16), ("bad on p", 16), ("more on p", 32)]
     assert [(one.benchmark, one.smallest_difference) for one in plan.precision] == [
