@@ -221,6 +221,17 @@ def test_a_mistake_in_any_cell_is_found_before_the_first_runs() -> None:
     )
 
 
+def test_other_limits_of_a_complete_cell_are_found_before_the_first_runs() -> None:
+    measured(suite(BAD, samples=1))
+    slower = suite(M, BAD, samples=1, time_limit=3)
+    for call in (run_suite, plan_suite):
+        assert "bad on p: the run of out/p/bad.run.json was judged with other settings" in refusal(
+            call, slower, ignore, threading.Event()
+        )
+    assert not Path("out/p/m.json").exists()
+    assert measured(slower, rejudge=True)[0].failures == {}
+
+
 def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) -> None:
     def digests(**specs: RunSpec) -> dict[str, str]:
         return check_in_child(CheckRequest(specs, 0.05, dry_run=False), ignore, threading.Event()).digests
