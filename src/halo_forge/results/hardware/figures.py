@@ -118,24 +118,29 @@ def _usages(parts: Sequence[SessionSpan], kind: DeviceKind) -> Iterator[tuple[li
 
 def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str) -> str | None:
     """Why this attribute of `Reading` is unknown for too much of all parts' time; ``None`` if it is not."""
-    allowed_s = (1 - MIN_COVERAGE) * sum(part.seconds for part in parts)
+    gaps = []  # for each part: the seconds that are unknown, and its least known device
     for part in parts:
-        known = {index: part.known_s(index, attribute) for index in counted_devices(part.session, kind)}
-        known_s = min(known.values(), default=0.0)
-        allowed_s -= part.seconds - known_s
-        if allowed_s >= 0:
-            continue
+        known = [(part.known_s(index, attribute), index) for index in counted_devices(part.session, kind)]
+        known_s, device = min(known, default=(0.0, None))
+        gaps.append((part.seconds - known_s, part, device))
+    if _is_covered(parts, sum(unknown_s for unknown_s, _, _ in gaps)):
+        return None if parts else _TOO_SHORT
 
-        prefix = "" if len(parts) == 1 else f"session {part.session.number}: "
-        if not known:
-            return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
-        log = part.session.devices[min(known, key=lambda index: known[index])]
-        if attribute != "energy_j":
-            return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
-        faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
-        why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
-        return f"{prefix}{log.info.name}: energy is known for {known_s:.0f} of {part.seconds:.0f} s ({why})"
-    return None if parts else _TOO_SHORT
+    _, part, device = max(gaps, key=lambda gap: gap[0])
+    prefix = "" if len(parts) == 1 else f"session {part.session.number}: "
+    if device is None:
+        return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
+    log = part.session.devices[device]
+    if attribute != "energy_j":
+        return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
+    faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
+    why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
+    known_s = part.known_s(device, attribute)
+    return f"{prefix}{log.info.name}: energy is known for {known_s:.2f} of {part.seconds:.2f} s ({why})"
+
+
+def _is_covered(parts: Sequence[SessionSpan], unknown_s: float) -> bool:
+    return unknown_s <= (1 - MIN_COVERAGE) * sum(part.seconds for part in parts)
 
 
 def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:

@@ -188,6 +188,16 @@ def test_a_lost_reading_is_weighed_against_all_sessions() -> None:
     assert "session 1: " in hardware(looked_at([steady()], range(51)), short).reasons["gpu_energy_wh"]
 
 
+def test_the_reason_names_the_session_that_lost_the_most() -> None:
+    def lost_end(number: int, known_s: int, lost_s: float) -> Session:
+        readings = [*[Reading(power_w=36.0)] * (known_s + 1), OSError("gone")]
+        return looked_at([listed(readings)], [*range(known_s + 1), known_s + lost_s], number, BEGAN + 500 * number)
+
+    reason = hardware(lost_end(0, 50, 1), lost_end(1, 50, 0.25)).reasons["gpu_energy_wh"]
+    assert reason.startswith("session 0: ")
+    assert "known for 5.00 of 5.25 s" in hardware(lost_end(0, 5, 0.25)).reasons["gpu_energy_wh"]
+
+
 def test_session_that_was_not_measured_leaves_no_total() -> None:
     spans = PhaseSpans({0: (BEGAN, BEGAN + 90), 1: (BEGAN + 900, BEGAN + 990)}, {})
     found = hardware(looked_at([steady()], range(101)), spans=spans)
