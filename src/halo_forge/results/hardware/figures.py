@@ -188,7 +188,7 @@ def summarize_hardware(
         name: _phase(name, sessions, phase_spans, gap, total, reasons)
         for name, phase_spans in (("generation", spans.generation), ("verification", spans.judging))
     }
-    energy_wh = reasons.record(_all_energy_wh(sessions, total, reasons), "energy_wh")
+    energy_wh = reasons.record(gap or _all_energy_wh(sessions, total, reasons), "energy_wh")
     wh_per_solved: float | str = "energy_wh is not known"
     tokens_per_wh: float | str = wh_per_solved
     if energy_wh is not None:

@@ -207,6 +207,8 @@ def test_session_that_was_not_measured_leaves_no_total() -> None:
     assert found.reasons["gpu_energy_wh"] == found.reasons["phases.generation"]
     assert found.reasons["gpu_energy_wh"] == "session 1 of this run was not measured"
     assert found.series["gpu_power_w"]
+    without_gpu = hardware(looked_at([], range(101)), spans=spans)
+    assert without_gpu.reasons["energy_wh"] == "session 1 of this run was not measured"
 
 
 def test_session_with_another_gpu_situation() -> None:
