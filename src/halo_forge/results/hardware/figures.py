@@ -147,7 +147,7 @@ def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
     periods = [weighted for part in parts for weighted in part.periods()]
     busy_s = sum(period.busy_s * weight for period, weight in periods)
     total_s = sum(period.total_s * weight for period, weight in periods)
-    return _pct(busy_s, total_s) if total_s else _why_host_is_unknown(parts)
+    return _why_host_is_unknown(parts) or (_pct(busy_s, total_s) if total_s else _TOO_SHORT)
 
 
 def _pct(part: float, whole: float) -> float:
@@ -156,10 +156,13 @@ def _pct(part: float, whole: float) -> float:
 
 def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None]) -> float | str:
     peak = max_known(*(value(period) for part in parts for period, _ in part.periods()))
-    return _why_host_is_unknown(parts) if peak is None else peak / GIB
+    return _why_host_is_unknown(parts) or (_TOO_SHORT if peak is None else peak / GIB)
 
 
-def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str:
+def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str | None:
+    unread = (one.seconds * weight for part in parts for one, weight in part.periods() if one.memory_bytes is None)
+    if _is_covered(parts, sum(unread)):
+        return None
     return next((fault for part in parts for fault in part.session.faults), _TOO_SHORT)
 
 

@@ -271,6 +271,8 @@ def test_memory_that_cannot_be_read_is_said() -> None:
     assert "Permission denied" in found.reasons["cpu_utilization_pct"]
     assert found.gpu_energy_wh == pytest.approx(1)
     assert "memory of the machine: Permission denied: /proc/meminfo" in found.notes
+    half = hardware(collector.session(0, complete=True), looked_at([steady()], range(101), 1, BEGAN + 500))
+    assert (half.peak_memory_gb, half.cpu_utilization_pct) == (None, None)
 
 
 def test_series_is_bounded_and_adds_up() -> None:
