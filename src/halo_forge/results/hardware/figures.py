@@ -135,8 +135,8 @@ def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str)
         return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
     faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
     why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
-    known_s = part.known_s(device, attribute)
-    return f"{prefix}{log.info.name}: energy is known for {known_s:.2f} of {part.seconds:.2f} s ({why})"
+    share = f"{round(part.known_s(device, attribute), 2):g} of {round(part.seconds, 2):g} s"
+    return f"{prefix}{log.info.name}: energy is known for {share} ({why})"
 
 
 def _is_covered(parts: Sequence[SessionSpan], unknown_s: float) -> bool:

@@ -195,7 +195,7 @@ def test_the_reason_names_the_session_that_lost_the_most() -> None:
 
     reason = hardware(lost_end(0, 50, 1), lost_end(1, 50, 0.25)).reasons["gpu_energy_wh"]
     assert reason.startswith("session 0: ")
-    assert "known for 5.00 of 5.25 s" in hardware(lost_end(0, 5, 0.25)).reasons["gpu_energy_wh"]
+    assert "known for 5 of 5.25 s" in hardware(lost_end(0, 5, 0.25)).reasons["gpu_energy_wh"]
 
 
 def test_session_that_was_not_measured_leaves_no_total() -> None:
