@@ -177,14 +177,12 @@ def test_servers_name_their_rows_and_are_not_asked_about_complete_cells() -> Non
 
 def test_a_server_that_has_changed_its_model_gets_a_row_for_each() -> None:
     write_problems("a", "q.jsonl")
-    with serving() as server:
+    listing = {"data": [{"id": "tiny"}]}
+    with serving(models=("tiny", "other"), pages={"/v1/models": listing}) as server:
         measured(suite(server.url, samples=1))
-        server.models = ("other",)
+        listing["data"] = [{"id": "other"}]
         found, _ = measured(suite(server.url, samples=1, benchmarks=["p.jsonl", "q.jsonl"]))
-    assert [[row.result.name for row in column.rows] for column in found.table.benchmarks.values()] == [
-        ["tiny"],
-        ["other"],
-    ]
+    assert [column.baseline for column in found.table.benchmarks.values()] == ["tiny", "other"]
 
 
 def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[Any]) -> None:
