@@ -118,31 +118,36 @@ def _usages(parts: Sequence[SessionSpan], kind: DeviceKind) -> Iterator[tuple[li
 
 def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str) -> str | None:
     """Why this attribute of `Reading` is unknown for too much of all parts' time; ``None`` if it is not."""
-    allowed_s = (1 - MIN_COVERAGE) * sum(part.seconds for part in parts)
+    gaps = []  # for each part: the seconds that are unknown, and its least known device
     for part in parts:
-        known = {index: part.known_s(index, attribute) for index in counted_devices(part.session, kind)}
-        known_s = min(known.values(), default=0.0)
-        allowed_s -= part.seconds - known_s
-        if allowed_s >= 0:
-            continue
+        known = [(part.known_s(index, attribute), index) for index in counted_devices(part.session, kind)]
+        known_s, device = min(known, default=(0.0, None))
+        gaps.append((part.seconds - known_s, part, device))
+    if _is_covered(parts, sum(unknown_s for unknown_s, _, _ in gaps)):
+        return None if parts else _TOO_SHORT
 
-        prefix = "" if len(parts) == 1 else f"session {part.session.number}: "
-        if not known:
-            return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
-        log = part.session.devices[min(known, key=lambda index: known[index])]
-        if attribute != "energy_j":
-            return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
-        faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
-        why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
-        return f"{prefix}{log.info.name}: energy is known for {known_s:.0f} of {part.seconds:.0f} s ({why})"
-    return None if parts else _TOO_SHORT
+    _, part, device = max(gaps, key=lambda gap: gap[0])
+    prefix = "" if len(parts) == 1 else f"session {part.session.number}: "
+    if device is None:
+        return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
+    log = part.session.devices[device]
+    if attribute != "energy_j":
+        return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
+    faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
+    why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
+    share = f"{round(part.known_s(device, attribute), 2):g} of {round(part.seconds, 2):g} s"
+    return f"{prefix}{log.info.name}: energy is known for {share} ({why})"
+
+
+def _is_covered(parts: Sequence[SessionSpan], unknown_s: float) -> bool:
+    return unknown_s <= (1 - MIN_COVERAGE) * sum(part.seconds for part in parts)
 
 
 def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
     periods = [weighted for part in parts for weighted in part.periods()]
     busy_s = sum(period.busy_s * weight for period, weight in periods)
     total_s = sum(period.total_s * weight for period, weight in periods)
-    return _pct(busy_s, total_s) if total_s else _why_host_is_unknown(parts)
+    return _why_host_is_unknown(parts) or (_pct(busy_s, total_s) if total_s else _TOO_SHORT)
 
 
 def _pct(part: float, whole: float) -> float:
@@ -151,10 +156,13 @@ def _pct(part: float, whole: float) -> float:
 
 def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None]) -> float | str:
     peak = max_known(*(value(period) for part in parts for period, _ in part.periods()))
-    return _why_host_is_unknown(parts) if peak is None else peak / GIB
+    return _why_host_is_unknown(parts) or (_TOO_SHORT if peak is None else peak / GIB)
 
 
-def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str:
+def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str | None:
+    unread = (one.seconds * weight for part in parts for one, weight in part.periods() if one.memory_bytes is None)
+    if _is_covered(parts, sum(unread)):
+        return None
     return next((fault for part in parts for fault in part.session.faults), _TOO_SHORT)
 
 
@@ -183,7 +191,7 @@ def summarize_hardware(
         name: _phase(name, sessions, phase_spans, gap, total, reasons)
         for name, phase_spans in (("generation", spans.generation), ("verification", spans.judging))
     }
-    energy_wh = reasons.record(_all_energy_wh(sessions, total, reasons), "energy_wh")
+    energy_wh = reasons.record(gap or _all_energy_wh(sessions, total, reasons), "energy_wh")
     wh_per_solved: float | str = "energy_wh is not known"
     tokens_per_wh: float | str = wh_per_solved
     if energy_wh is not None:

@@ -17,12 +17,15 @@ from halo_forge.runs.child import call_in_child
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
-from halo_forge.types.plan import DryRun, RunPlan
+from halo_forge.types.plan import DryRun, Precision, RunPlan
 from halo_forge.version import JUDGE_REVISION, __version__
 
 _PROBLEM_SELECTION_SETTINGS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
@@ -70,7 +73,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     for title, spec in specs.items():
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
-    digests, runs, precisions = {}, {}, []
+    digests, runs = {}, {}
+    precisions: dict[str, list[Precision]] = {}  # by problems, since models may differ in their workers or cluster
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
         with contextlib.ExitStack() as stack:
@@ -78,7 +82,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 chosen = choose_problems(first)
                 context = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
-            by_model = []
+            by_model = precisions.setdefault(chosen.problems.hash, [])
             for title in titles:
                 if cancel.is_set():
                     raise Cancelled("stopped")
@@ -88,13 +92,20 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     check_outputs(spec, output, chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
                     sampling = source.check(output)
+                    _check_stored_problems_and_verdicts(spec, output, judging)
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, judging, sampling)
                 by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
-            # The plan shows the precision of the least precise model.
-            precisions.append(max(by_model, key=lambda precision: precision.smallest_difference or math.inf))
-    return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(precisions)), digests)
+    least_precise = (max(group, key=lambda one: one.smallest_difference or math.inf) for group in precisions.values())
+    return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(least_precise)), digests)
+
+
+def _check_stored_problems_and_verdicts(spec: RunSpec, output: Path, judging: Judging) -> None:
+    """Raise if the stored run has other problems or judging. The model is not open, so its settings count as equal."""
+    if stored := {} if spec.fresh else started_run(RunFiles.of(output)):
+        requested = stored | stored_settings(judging.identity(), judging.problems)
+        Resumption.of(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
@@ -108,6 +119,7 @@ def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Jud
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
+    sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
     labels = [(problem.category, problem.group) for problem in judging.problems.problems]  # not in a problem's hash
     content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), labels, _file_states(spec)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()

@@ -11,7 +11,6 @@ import contextlib
 import hashlib
 import math
 import threading
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -96,9 +95,7 @@ def run_suite(
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
     if not results:
         raise SuiteFailed("no run of the suite has a result; fix the causes above, and run the same command again")
-    names = _row_names(suite, results)
-    rows = {(names[model], benchmark): result for (model, benchmark), result in results.items()}
-    table = _table(rows, [specs[cell] for cell in results])
+    table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
     table = replace(table, remarks=(*failed, *table.remarks))
     if page is not None:
@@ -189,22 +186,26 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
     return ask
 
 
-def _row_names(suite: Suite, results: Mapping[_Cell, Result]) -> dict[str, str]:
-    """For each model of the suite, the name of its row. Servers with the same model keep their addresses too."""
-    names = {model: model for model in suite.models}
-    for (model, _), result in results.items():
-        if suite.is_named_by_server(model):
-            names[model] = result.model or model
-    uses = Counter(names.values())
-    return {model: name if name == model or uses[name] == 1 else f"{name} ({model})" for model, name in names.items()}
+def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, Result]:
+    """The results with a server's model in place of its address. Servers with the same model keep their addresses too.
+
+    Each cell is named on its own, because a server may have had another model for another benchmark.
+    """
+    names = {cell: (suite.is_named_by_server(cell[0]) and result.model) or cell[0] for cell, result in results.items()}
+    rows = {}
+    for (model, benchmark), name in names.items():
+        is_shared = any(other != model and name == other_name for (other, _), other_name in names.items())
+        rows[f"{name} ({model})" if is_shared and name != model else name, benchmark] = results[model, benchmark]
+    return rows
 
 
 def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard:
-    """Build a suite's leaderboard, with the k values and metrics requested for all its runs, or else with pass@1.
+    """Build a suite's leaderboard, with the requested k values and metrics that all its runs have, or else pass@1.
 
     As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
     """
-    ks = [k for k in specs[0].k or () if all(result.pass_at_k.get(k) is not None for result in results.values())]
+    requested_ks = sorted({k for spec in specs for k in spec.k or ()})
+    ks = [k for k in requested_ks if all(result.pass_at_k.get(k) is not None for result in results.values())]
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
     # All cells share their settings. If unjudged problems still make them incomparable, the table says so.
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)

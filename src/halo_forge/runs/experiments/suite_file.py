@@ -10,6 +10,7 @@ import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from datetime import date
 from pathlib import Path
 from typing import Any
 
@@ -58,7 +59,9 @@ class Suite:
     @property
     def folder(self) -> Path:
         """Where the results of the suite are."""
-        return Path(self.shared.get("output", Path("results", safe_name(Path(self.origin).stem))))
+        if (output := self.shared.get("output")) in ("", "-"):
+            raise UserError(f"--output '{output}' names no folder; try --output results/x")
+        return Path(output or Path("results", safe_name(Path(self.origin).stem)))
 
     def with_outputs(self, output: str | os.PathLike[str] | None, html: str | os.PathLike[str] | None) -> Suite:
         """A copy of the suite with another output folder and HTML report; ``None`` keeps the current one."""
@@ -76,8 +79,8 @@ class Suite:
     def is_named_by_server(self, model: str) -> bool:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
         entry = self.models[model]
-        # In http://host/v1#NAME, the user has named the model.
-        is_address = isinstance(entry["model"], str) and "://" in entry["model"] and "#" not in entry["model"]
+        source = str(entry["model"])
+        is_address = ("://" in source or source.startswith("@")) and "#" not in source  # with #NAME, the user names it
         return is_address and "model_name" not in entry and model == _default_name(entry, "model")
 
     def specs(self, **changes: Any) -> dict[tuple[str, str], RunSpec]:
@@ -108,14 +111,13 @@ class Suite:
 def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_line: Mapping[str, Any]) -> str | None:
     """The name of the suite's model or benchmark that the command-line option `key` selects; ``None`` if none matches.
 
-    Without that option, the only entry is selected. Raises `UserError` if there are several.
+    Without that option, the only entry is selected. Raises `UserError` if several match.
     """
-    if key in command_line:
-        matching_names = (name for name, entry in entries.items() if entry[key] == command_line[key])
-        return command_line[key] if command_line[key] in entries else next(matching_names, None)
-    if len(entries) > 1:
-        raise UserError(f"the file has several: {', '.join(entries)}; choose one with --{key}, or run benchmark suite")
-    return next(iter(entries), None)
+    given = command_line.get(key)
+    names = [given] if given in entries else [name for name, entry in entries.items() if given in (None, entry[key])]
+    if len(names) > 1:
+        raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
+    return next(iter(names), None)
 
 
 def _merge(*layers: Mapping[str, Any]) -> dict[str, Any]:
@@ -142,8 +144,6 @@ def within(location: str) -> Iterator[None]:
 def read_settings(path: str, keys: Collection[str], manual: str) -> dict[str, Any]:
     """The settings in the TOML file of a command that takes `keys`. Errors point to the page `manual`."""
     content = read_toml(path, manual)
-    if "continue" in content:  # the one option whose name Python does not allow for a field
-        content["continue_training"] = content.pop("continue")
     with within(quote_path(path)):
         return _parse_table(content, keys, os.path.dirname(path), known=keys)
 
@@ -174,18 +174,22 @@ def _parse_table(
     """Validate a TOML table's keys and convert them to field names. Input paths are looked up in `folder`."""
     settings: dict[str, Any] = {}
     for key, value in table.items():
-        name = str(key).replace("-", "_")
+        name = "continue_training" if key == "continue" else str(key).replace("-", "_")  # a keyword can't name a field
         if name in settings:
             raise UserError(f"{name} is given twice; give it once")
-        if name in _COMMAND_LINE_ONLY:
-            raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in known:
             raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*known, *other_keys])}")
+        if name in _COMMAND_LINE_ONLY:
+            raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
-        expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
-        settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
+        if name in _PATH_KEYS:
+            settings[name] = _path_in_folder(expand_user_path(value), folder)
+        elif name in _SUITE_KEYS:
+            settings[name] = expand_user_path(value)
+        else:
+            settings[name] = value.isoformat() if isinstance(value, date) else value  # since = 2025-01-31
     return settings
 
 
@@ -217,8 +221,9 @@ def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str
             if key not in entry:
                 raise UserError(f'{key} is missing; add {key} = "…"')
             name = _default_name(entry, key) if explicit_name is None else str(explicit_name)
-            if safe_name(name).casefold() in (safe_name(other).casefold() for other in entries):
-                raise UserError(f'an earlier one is called {quote(name)} too; add name = "…"')
+            for other in entries:
+                if safe_name(other).casefold() == safe_name(name).casefold():
+                    raise UserError(f'it would share its files with the earlier {quote(other)}; give name = "…"')
             entries[name] = entry
     return entries
 

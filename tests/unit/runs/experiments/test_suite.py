@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, SuiteFailed
+from halo_forge.models import fim
 from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
@@ -97,6 +98,13 @@ def test_a_complete_cell_runs_again_if_the_user_asks_or_its_result_has_changed(c
     assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p"]
 
 
+def test_the_ranking_does_not_depend_on_the_order_of_the_benchmarks() -> None:
+    write_problems("a", "q.jsonl")
+    benchmarks = ["p.jsonl", {"prompts": "q.jsonl", "k": 5}]
+    for order in (benchmarks, benchmarks[::-1]):
+        assert measured(suite(BAD, samples=5, benchmarks=order))[0].table.ks == (5,)
+
+
 def test_a_failing_cell_stops_no_other() -> None:
     def broken(messages: list[dict[str, str]]) -> str:
         raise KeyError(len(messages))
@@ -140,6 +148,15 @@ def test_new_cells_get_the_prompts_of_the_started_ones() -> None:
     assert cells(measured(suite(BAD, M, samples=1))[1])[1] == "[2/2] m on p: complete"
 
 
+def test_a_cell_with_a_detected_template_is_complete_after_its_first_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fim, "known_tokens", lambda engine, texts: fim.tokens_of("glm"))
+    write_lines("p.jsonl", [problem("a", suffix="\n")])
+    with serving() as server:
+        gaps = suite(server.url, samples=1)
+        measured(gaps)
+    assert ": complete" in cells(measured(gaps)[1])[0]
+
+
 def test_a_complete_cell_gets_the_new_categories_of_its_problems() -> None:
     measured(suite(BAD, samples=1))
     write_problems("ab", category="new")
@@ -158,10 +175,20 @@ def test_servers_name_their_rows_and_are_not_asked_about_complete_cells() -> Non
     assert plan_suite(servers, ignore, threading.Event()).completion_tokens == 0
 
 
+def test_a_server_that_has_changed_its_model_gets_a_row_for_each() -> None:
+    write_problems("a", "q.jsonl")
+    listing = {"data": [{"id": "tiny"}]}
+    with serving(models=("tiny", "other"), pages={"/v1/models": listing}) as server:
+        measured(suite(server.url, samples=1))
+        listing["data"] = [{"id": "other"}]
+        found, _ = measured(suite(server.url, samples=1, benchmarks=["p.jsonl", "q.jsonl"]))
+    assert [column.baseline for column in found.table.benchmarks.values()] == ["tiny", "other"]
+
+
 def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[Any]) -> None:
     write_problems("abcdefgh")
     before = files_in()
-    three = suite(M, BAD, {"name": "more", "model": M, "samples": 4})
+    three = suite(M, BAD, {"name": "more", "model": M, "samples": 4, "workers": 2})
     plan = plan_suite(three, ignore, threading.Event(), fresh=True, rejudge=True)
     assert [(one.title, one.samples) for one in plan.runs] == [("m on p", 16), ("bad on p", 16), ("more on p", 32)]
     assert [(one.benchmark, one.smallest_difference) for one in plan.precision] == [
@@ -190,6 +217,17 @@ def test_a_mistake_in_any_cell_is_found_before_the_first_runs() -> None:
     assert refusal(plan_suite, suite(M), ignore, threading.Event()).startswith(
         "suite: m on p: m.jsonl: there is no answer"
     )
+
+
+def test_other_limits_of_a_complete_cell_are_found_before_the_first_runs() -> None:
+    measured(suite(BAD, samples=1))
+    slower = suite(M, BAD, samples=1, time_limit=3)
+    for call in (run_suite, plan_suite):
+        assert "bad on p: the run of out/p/bad.run.json was judged with other settings" in refusal(
+            call, slower, ignore, threading.Event()
+        )
+    assert not Path("out/p/m.json").exists()
+    assert measured(slower, rejudge=True)[0].failures == {}
 
 
 def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) -> None:

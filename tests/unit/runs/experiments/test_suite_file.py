@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import UserError
-from halo_forge.runs.experiments.suite_file import Suite, read_suite
+from halo_forge.runs.experiments.suite_file import Suite, read_settings, read_suite
 
 BOTH = 'models = ["a.gguf", "b.gguf"]\nbenchmarks = ["demo"]\n'
 
@@ -62,6 +62,10 @@ def test_files_are_looked_for_beside_the_suite_and_names_have_no_credentials() -
     assert [(spec.model, spec.prompts) for spec in specs.values()][:2] == [("evals/a.gguf", "demo"), ("org/b", "demo")]
 
 
+def test_a_date_needs_no_quotes() -> None:
+    assert suite(f"since = 2025-01-31\n{BOTH}").specs()["a", "demo"].since == "2025-01-31"
+
+
 def test_one_run_of_a_suite() -> None:
     read = suite(f'seed = 3\noutput = "out"\n{BOTH}')
     for named in ("b", "b.gguf"):
@@ -69,6 +73,8 @@ def test_one_run_of_a_suite() -> None:
     assert read.one_run({"model": "c.gguf"}) == {"seed": 3, "prompts": "demo", "model": "c.gguf"}
     with pytest.raises(UserError, match="has several: a, b; choose one with --model"):
         read.one_run({})
+    with pytest.raises(UserError, match="has several: cold, hot; choose one with --model"):
+        suite('[models]\ncold = "a.gguf"\nother = "b.gguf"\nhot = "a.gguf"').one_run({"model": "a.gguf"})
 
 
 @pytest.mark.parametrize(
@@ -81,11 +87,14 @@ def test_one_run_of_a_suite() -> None:
         (f"top-p = 1\ntop_p = 1\n{BOTH}", "top_p is given twice"),
         (f"fresh = true\n{BOTH}", "fresh would apply whenever the run is resumed"),
         (f"output = 3\n{BOTH}", "output and html are paths"),
+        (f'output = ""\n{BOTH}', "--output '' names no folder"),
+        (f'output = "-"\n{BOTH}', "--output '-' names no folder"),
         (f'model = "c.gguf"\n{BOTH}', "there are both model and models"),
         ('models = "a.gguf"', "models has to be a list"),
         ("models = [3]", "entry 1 of models: model is no text"),
         ('models = [{name = "a"}]', "entry 1 of models: model is missing"),
-        ('models = ["x/a.gguf", "y/A.gguf"]', "entry 2 of models: an earlier one is called 'A' too"),
+        ('models = ["x/a.gguf", "y/A.gguf"]', "entry 2 of models: it would share its files with the earlier 'a'"),
+        ('[benchmarks]\nc = "a"\n"c++" = "b"', "entry 2 of benchmarks: it would share its files with the earlier 'c'"),
         ('models = [{model = "a.gguf", limit = 3}]', "limit is a setting of a benchmark"),
         ('benchmarks = [{prompts = "demo", engine = "vllm"}]', "engine is a setting of a model"),
     ],
@@ -181,6 +190,13 @@ def test_the_advice_fits_the_mistake(content: dict[str, object], message: str) -
     assert str(caught.value) == f"suite: {message}"
 
 
+@pytest.mark.parametrize("key", ["continue", "rejudge"])
+def test_an_option_that_the_command_lacks_is_refused_as_it_was_written(key: str) -> None:
+    Path("t.toml").write_text(f"{key} = true")
+    with pytest.raises(UserError, match=f"there is no setting '{key}'$"):
+        read_settings("t.toml", ["model"], "the manual")
+
+
 def test_one_sample_or_temperature_0_keeps_greedy() -> None:
     models = [{"model": "a", "samples": 1}, {"model": "b", "temperature": 0}]
     specs = read_suite({"models": models, "benchmarks": ["demo"], "greedy": True}).specs().values()
@@ -192,6 +208,7 @@ def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
     Path("evals/hosts.txt").touch()
     read = suite('model = "@hosts.txt"\ncluster = "@hosts.txt"', "evals/s.toml")
     assert read.shared == {"model": "@evals/hosts.txt", "cluster": "@evals/hosts.txt"}
+    assert suite('models = ["@hosts.txt"]').is_named_by_server("@hosts.txt")
 
 
 def test_the_alias_of_a_cycle_is_found_in_the_folder_of_the_suite() -> None:
