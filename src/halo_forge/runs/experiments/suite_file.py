@@ -10,7 +10,6 @@ import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from datetime import date
 from pathlib import Path
 from typing import Any
 
@@ -114,7 +113,7 @@ def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_
     Without that option, the only entry is selected. Raises `UserError` if several match.
     """
     given = command_line.get(key)
-    names = [given] if given in entries else [name for name, entry in entries.items() if given in (None, entry[key])]
+    names = [str(given)] if given in entries else [name for name, entry in entries.items() if given in (None, entry[key])]
     if len(names) > 1:
         raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
     return next(iter(names), None)
@@ -184,12 +183,8 @@ def _parse_table(
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
-        if name in _PATH_KEYS:
-            settings[name] = _path_in_folder(expand_user_path(value), folder)
-        elif name in _SUITE_KEYS:
-            settings[name] = expand_user_path(value)
-        else:
-            settings[name] = value.isoformat() if isinstance(value, date) else value  # since = 2025-01-31
+        expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
+        settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
     return settings
 
 
