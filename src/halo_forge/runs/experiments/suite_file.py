@@ -113,7 +113,9 @@ def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_
     Without that option, the only entry is selected. Raises `UserError` if several match.
     """
     given = command_line.get(key)
-    names = [str(given)] if given in entries else [name for name, entry in entries.items() if given in (None, entry[key])]
+    if given in entries:
+        return str(given)
+    names = [name for name, entry in entries.items() if given in (None, entry[key])]
     if len(names) > 1:
         raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
     return next(iter(names), None)
