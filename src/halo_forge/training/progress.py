@@ -24,18 +24,16 @@ class TrainingProgress:
 
     def phase(self, title: str) -> None:
         self.listener(Phase(title, time.monotonic() - self._started))
-        self._first_step = None
 
     def step(self, step: TrainingStep, steps: int) -> None:
         now = time.monotonic()
-        if self._first_step is None:
-            self._first_step = step.number, now
-        first_number, first_time = self._first_step
+        first_number, first_time = self._first_step or (step.number, now)
+        self._first_step = None if step.number == steps else (first_number, first_time)  # another training may follow
         if now - self._last_note < _STEP_NOTE_INTERVAL_S and step.number not in (first_number, steps):
             return
         self._last_note = now
         line = f"step {step.number}/{steps} · loss {step.loss:.3f} · gradient norm {step.grad_norm:.2f}"
-        if step.number > first_number:
+        if first_number < step.number < steps:
             seconds_per_step = (now - first_time) / (step.number - first_number)
             line += f" · about {format_seconds(seconds_per_step * (steps - step.number))} left"
         self.listener(Note(line))
@@ -43,7 +41,7 @@ class TrainingProgress:
     def kept(self, selection: JSONObject) -> None:
         """Report a cycle's training samples. `selection` is the content of its ``selection.json``."""
         dropped = ", ".join(f"{count} {why}" for why, count in selection["dropped"].items() if count)
-        later_tries_note = f", {selection['repaired']} of them later tries" if "repaired" in selection else ""
+        later_tries_note = f", {selection['repaired']} of them from later tries" if "repaired" in selection else ""
         kept = f"{pluralise(selection['kept'], 'sample')} of {pluralise(selection['problems'], 'problem')}"
         self.listener(Note(f"kept {kept}{later_tries_note}; left out: {dropped or 'none'}"))
         for note in selection.get("notes", ()):
