@@ -1,7 +1,7 @@
 """Reads the summary of a RAFT run into data types for the terminal, the HTML page and the trackers.
 
 A RAFT run trains a model on its own passing samples, in several cycles. The "sham" is a control model that is trained
-on random samples instead. The input is the JSON object from `halo_forge.training.summary`, with the same keys as here.
+on random samples instead. The input is the JSON object from `halo_forge.training.summary`.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ class Cycle:
         dev: metrics of its model on the dev problems; ``None`` if there are no dev problems.
         kept, problems: number of samples that were trained on, and of their problems.
         dropped: number of dropped samples, by reason.
-        shown: two example training samples, each as (problem id, cycle that generated it, text).
+        shown: up to two example training samples, each as (problem id, cycle that generated it, text).
         energy_wh: energy for sampling and training; ``None`` if not all of it was measured.
         repaired: how many of the kept samples are later tries.
         sources: how many of them are the model's ``own``, the ``teacher``'s, and ``references``.
@@ -223,8 +223,8 @@ class RaftRun:
 
     @property
     def plan_without_ids(self) -> JSONObject:
-        """The settings without the long lists of problem ids, which have files of their own."""
-        return {name: value for name, value in self.plan.items() if name not in ("train", "dev", "test")}
+        """The settings without the long lists that have an entry for each problem."""
+        return {name: value for name, value in self.plan.items() if name not in ("train", "dev", "test", "concepts")}
 
     @property
     def trainings(self) -> tuple[Cycle, ...]:

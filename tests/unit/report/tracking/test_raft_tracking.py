@@ -64,7 +64,7 @@ def test_what_is_not_known_is_left_out() -> None:
 def test_settings_are_the_plan_without_the_ids() -> None:
     settings = records(summary())[0].settings
     assert settings["problems/train"] == summary()["problems"]["train"]
-    assert not {"train", "dev", "test"} & set(settings)
+    assert not {"train", "dev", "test", "concepts"} & set(settings)
     assert "training/epochs" in settings
 
 
