@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -62,9 +64,21 @@ def test_a_cycle_without_its_merged_weights_is_complete_and_has_all_its_names(tm
     assert (paths.final_model / MODEL_FILE).read_text() == "mine"
 
 
-def test_the_memory_note_counts_the_thinking_and_the_examples_of_one_gpu(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(preview, "training_memory", lambda base, tokens: (GB, GB))  # it needs transformers
-    spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, think_budget=8000, train_gpus=4)
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"think_budget": 8000, "train_gpus": 4}, "for 2 examples of 8,"),
+        ({"teacher": "big", "teacher_option": ["max-tokens=4000"]}, "for 4 examples of 4,"),
+        ({"max_tokens": 3000, "tries": 2}, "for 4 examples of [67],"),
+        ({"max_tokens": 30_000}, "for 4 examples of 10,000 "),
+    ],
+)
+def test_the_memory_note_has_the_longest_examples_of_one_gpu(
+    monkeypatch: pytest.MonkeyPatch, options: dict[str, Any], expected: str
+) -> None:
+    monkeypatch.setattr(preview, "training_memory", lambda base, tokens: (GB, GB))  # these need transformers
+    monkeypatch.setattr(preview, "context_length", lambda base: 10_000)
+    spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, **options)
     problems = execute._choose_problems(spec, ignore)
     memory, _ = preview._training_notes(execute._plan(spec, Path(), problems), problems.parts, FIVE_CYCLES)
-    assert "for 2 examples of 8," in memory
+    assert re.search(expected, memory)

@@ -33,13 +33,13 @@ from halo_forge.store import RunFiles
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.training.done_marker import is_complete
 from halo_forge.training.enums import KeepMerged
-from halo_forge.training.examples import load_tokenizer
-from halo_forge.training.further_tests import further_tests
+from halo_forge.training.examples import context_length, load_tokenizer
+from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
-from halo_forge.training.plan import Plan, RunPaths
+from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
 from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
 from halo_forge.training.resume import check_resumable
@@ -50,6 +50,7 @@ from halo_forge.training.trial import Trial, check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+from halo_forge.verifiers import feedback
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
 _TEACHER_PHASE = "cycle 1: the teacher's samples"
@@ -89,16 +90,18 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     """The plan of all sampling phases. With ``--fresh``, samples that are already stored are ignored."""
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     agent = solver_of(plan).agent
+    if fresh and plan.greedy_test is None and not agent:  # the stored run does not show whether this model thinks
+        plan = replace(plan, greedy_test=True)
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
         judgeable = [problem for problem in problems if problem.fault is None]
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
         run = workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
-        if not fresh and run.generated < run.samples and is_phase_complete(output, allow_unjudged=True):
-            # A cycle has needed fewer samples than it might have.
-            run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, cost=run.cost and 0.0)
-        return run
+        if not fresh and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
+            run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
+            run = replace(run, cost=run.cost and 0.0)
+        return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
 
     def phases() -> Iterator[RunPlan]:
         shared = plan.settings.given()
@@ -124,17 +127,24 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
             for name in test.models:
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
 
-    return DryRun(tuple(run for run in phases() if run.problems), _precision(plan))
+    return DryRun(tuple(run for run in phases() if run.problems), _precision(plan, paths, parts.test))
 
 
-def _precision(plan: Plan) -> tuple[Precision, ...]:
-    """The test's precision. Problems of one concept are not independent, so they count as samples of one problem."""
-    if not plan.test:
+def _is_sampled(output: Path) -> bool:
+    """Whether a phase will generate nothing more. A cycle repeats its failed requests only until it keeps samples."""
+    cycle = CyclePaths(output.parent)
+    return is_phase_complete(output, allow_unjudged=output == cycle.samples and cycle.examples.exists())
+
+
+def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Precision, ...]:
+    """The main result's precision. Problems of one concept are not independent, so they count as samples of one."""
+    if not test:
         return ()
-    problems, concepts = len(plan.test), len(set(plan.concepts))
-    distinct_per_problem = 1 if plan.tested.temperature == 0 else plan.tested.samples
-    samples = distinct_per_problem * (problems // concepts)
-    return (Precision(plan.prompts, problems, half_width(problems), smallest_difference(concepts, samples)),)
+    groups = len({problem.group or problem.id for problem in test})
+    concepts = min(groups, len(set(plan.concepts)))
+    is_greedy = plan.tested.temperature == 0 or why_not_greedy(plan, paths) is None
+    samples = (1 if is_greedy else plan.tested.samples) * (len(test) // concepts)
+    return (Precision(plan.prompts, len(test), half_width(groups), smallest_difference(concepts, samples)),)
 
 
 def _plan_engine(
@@ -197,7 +207,7 @@ def dry_run_preview(setup: Setup) -> DryRun:
     plan, source, paths, parts, fresh = setup.plan, setup.source, setup.paths, setup.parts, setup.spec.fresh
     base, student, downloads = _plan_student(source, plan, (*parts.train, *parts.dev, *parts.test))
     teacher = _UNKNOWN_ENGINE
-    if plan.teacher is not None and (fresh or not is_complete(paths.cycle(1).root)):
+    if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples)):
         settings = plan.teacher.settings
         try:
             teacher, missing = _plan_engine(find_model(plan.teacher.model, settings.engine), settings, parts.train)
@@ -239,17 +249,26 @@ def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...
     """The memory and the disk space that the unfinished trainings need."""
     if not disk.trainings:
         return ()
-    sampling = student_sampling(plan)
-    length = longest_prompt(parts.train, sampling) // BYTES_PER_TOKEN + longest_answer(parts.train, sampling)
-    at_once = plan.training.shared_by(plan.processes).at_once
+    length, at_once = _longest_example(plan, parts.train), plan.training.shared_by(plan.processes).at_once
     bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
     models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
     option = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
+    episodes = "; a whole episode may be longer" if plan.settings.is_agent else ""
     return (
         f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
-        f"{pluralise(at_once, 'example')} of {length:,} tokens at once",
+        f"{pluralise(at_once, 'example')} of {length:,} tokens at once{episodes}",
         f"the disk also gets {models}, which take{'s' if disk.trainings == 1 else ''} about {size}{option}",
     )
+
+
+def _longest_example(plan: Plan, problems: Sequence[Problem]) -> int:
+    """Roughly the most tokens of a prompt with its answer. A later try includes the earlier ones, with feedback."""
+    sampling, tries = student_sampling(plan), plan.settings.max_tries
+    answer = longest_answer(problems, sampling)
+    if plan.teacher is not None:
+        answer = max(answer, longest_answer(problems, plan.teacher.settings.sampling_settings()))
+    prompt_bytes = longest_prompt(problems, sampling) + (tries - 1) * feedback.MAX_BYTES
+    return min(prompt_bytes // BYTES_PER_TOKEN + tries * answer, context_length(plan.base))
 
 
 def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> tuple[str, ...]:
@@ -257,7 +276,7 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> 
     if trial.speeds is None or plan.settings.is_agent:  # an agent's time goes into its commands
         return ()
     sampling = student_sampling(plan)
-    runs = [run for run in planned.runs if run.title != _TEACHER_PHASE and run.generated < run.samples]
+    runs = [run for run in planned.runs if run.title != _TEACHER_PHASE and run.completion_tokens]
     prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + _TEMPLATE_TOKENS
     trainings = plan.cycles + (plan.control is not None)
 
@@ -267,11 +286,11 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> 
 
     bounds = []
     for share in _USED_SHARES:
-        answer = share * sampling.max_total_tokens
-        generated = answer * sum(run.samples - run.generated for run in runs)
+        answer = share * fmean(sampling.of(problem).max_total_tokens for problem in parts.train)
+        generated = share * sum(run.completion_tokens or 0 for run in runs)
         examples = math.ceil(share * plan.most_examples)
         trained = trainings * plan.training.total_steps(examples) * plan.training.batch * (prompt + answer)
         seconds = fixed_s + generated / trial.speeds.generating + trained / (trial.speeds.training * plan.processes)
-        bounds.append(math.ceil(seconds / 60))
+        bounds.append(seconds / 60)
     left_out = "judging" if plan.teacher is None else "judging and the teacher"
-    return (f"about {bounds[0]:,} to {bounds[1]:,} minutes at the trial's speed, without {left_out}",)
+    return (f"about {int(bounds[0]):,} to {math.ceil(bounds[1]):,} minutes at the trial's speed, without {left_out}",)

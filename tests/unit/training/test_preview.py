@@ -1,0 +1,74 @@
+"""The plan of a RAFT run: what is left to sample, how precise the test is, and how long it takes."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from halo_forge.models.registry import find_model
+from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.training.job import Speeds
+from halo_forge.training.plan import RunPaths
+from halo_forge.training.raft import execute
+from halo_forge.training.raft.preview import Setup, _duration_notes, preview
+from halo_forge.training.spec import FullSpec
+from halo_forge.training.trial import Trial
+from halo_forge.types.events import ignore
+from support.comparing import write_result
+
+
+def set_up(root: Path, **options: Any) -> Setup:
+    spec = FullSpec(model="m", prompts="demo", train_prompts="demo-train", dev_share=0, cycles=1, **options)
+    problems = execute._choose_problems(spec, ignore)
+    plan = execute._plan(spec, Path(), problems)
+    return Setup(spec, plan, find_model("http://localhost:1/v1#m"), RunPaths(root), problems.parts, {}, None)
+
+
+def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
+    (greedy,), (sampled,) = (preview(set_up(tmp_path, greedy_test=wish)).precision for wish in (None, False))
+    assert greedy.smallest_difference == smallest_difference(greedy.problems, 1)
+    assert sampled.smallest_difference == smallest_difference(sampled.problems, 8)
+
+
+def test_a_group_is_one_observation(tmp_path: Path) -> None:
+    setup = set_up(tmp_path)
+    test = tuple(replace(problem, group=str(number % 3)) for number, problem in enumerate(setup.parts.test))
+    (precision,) = preview(replace(setup, parts=replace(setup.parts, test=test))).precision
+    assert (precision.half_width, precision.smallest_difference) == (half_width(3), None)
+
+
+def test_the_advice_about_a_teacher_names_its_option(tmp_path: Path) -> None:
+    (warning,) = preview(set_up(tmp_path, teacher="big", teacher_option=["max-tokens=5"])).runs[1].warnings
+    assert "give --teacher-option max-tokens=" in warning
+
+
+def test_failed_requests_are_planned_until_the_cycle_has_kept_samples(tmp_path: Path) -> None:
+    setup = set_up(tmp_path, teacher="big", teacher_option=["price-in=1", "price-out=2"])
+    cycle = setup.paths.cycle(1)
+    cycle.root.mkdir()
+    cycle.samples.write_text(json.dumps({"missing": 0, "unscored": 3}))
+    assert preview(setup).cost
+
+    cycle.examples.touch()
+    run = preview(setup).runs[1]
+    assert (run.cost, run.completion_tokens, run.disk_bytes) == (0, 0, 0)
+
+
+def test_a_fresh_run_is_planned_without_the_thinking_of_the_stored_one(tmp_path: Path) -> None:
+    write_result(RunPaths(tmp_path).baseline, [(1, 1)], **{"tokens.thinking": 9})
+    assert [preview(set_up(tmp_path, fresh=fresh)).runs[-1].title for fresh in (False, True)] == [
+        "final",
+        "final: greedy",
+    ]
+
+
+def test_later_tries_take_time(tmp_path: Path) -> None:
+    def minutes(**options: Any) -> list[int]:
+        setup = set_up(tmp_path, **options)
+        (note,) = _duration_notes(setup.plan, preview(setup), setup.parts, Trial(1, Speeds(1e6, 100)))
+        return [int(number) for number in re.findall(r"\d+", note)]
+
+    assert minutes(tries=3)[0] > 2 * minutes()[0]
