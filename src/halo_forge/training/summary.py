@@ -259,7 +259,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "resumed": resumed,
         "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
         "cycles": cycles,
-        "sham": _cycle_record(paths.sham) if is_complete(paths.sham_result) else None,
+        "sham": _cycle_record(paths.sham) if is_complete(paths.sham_result) and paths.sham.record.exists() else None,
         "base_dev": sampling_figures(paths.base_dev) if paths.base_dev.exists() else None,
         "test": _test_metrics(paths) if plan.test else None,
         "greedy": None if greedy is None else _further_metrics(greedy),

@@ -59,6 +59,10 @@ def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> No
             file.with_name(file.name.replace("baseline", name)).write_bytes(file.read_bytes())
     assert list(summary._test_metrics(paths)["differences"]) == ["final - baseline", "final - sham", "sham - baseline"]
 
+    paths.cycle(1).root.mkdir()
+    paths.cycle(1).record.write_text("{}")
+    assert summary.summary(PLAN, paths, 1, 0)["sham"] is None  # its folder was deleted, to make room
+
     sham = json.loads(paths.sham_result.read_bytes())
     del sham["problems"]["b"]
     paths.sham_result.write_text(json.dumps(sham | {"total": 1, "passed": 1, "missing": 1}))
