@@ -27,9 +27,10 @@ from halo_forge.results.hardware.session import decode_session
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, SHAM, UNDECIDED, UNLIKE, WORSE
 from halo_forge.results.schema import Hardware, HardwareFigures, ProblemCount, Result
 from halo_forge.results.tries import counts_after
+from halo_forge.runs.judging import read_hardware_sessions
 from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
 from halo_forge.store.files import atomic_write
-from halo_forge.store.lines import decode_line, encode_document, intact_lines
+from halo_forge.store.lines import encode_document
 from halo_forge.store.tries import read_tries
 from halo_forge.training.episodes import ended_by_itself
 from halo_forge.training.further_tests import FurtherTest, greedy_test, other_tests, why_not_greedy
@@ -143,7 +144,7 @@ def cycle_figures(path: Path, ks: Sequence[int]) -> JSONObject:
 
     passed = _count_samples(path, lambda stored: stored.verdict.passed, None)
     spans, tokens = phase_spans(stored.times for stored in judged), total(stored.sample.n_tokens for stored in judged)
-    sessions = list(intact_lines(files.hardware, lambda raw: decode_session(decode_line(raw))))
+    sessions = read_hardware_sessions(files)
     hardware = summarize_hardware(sessions, spans, tokens=tokens, solved=sum(c > 0 for _, c in passed.values()))
     return figures | {
         "tokens": tokens,
