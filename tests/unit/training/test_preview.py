@@ -24,7 +24,7 @@ def set_up(root: Path, **options: Any) -> Setup:
     spec = FullSpec(model="m", prompts="demo", train_prompts="demo-train", dev_share=0, cycles=1, **options)
     problems = execute._choose_problems(spec, ignore)
     plan = execute._plan(spec, Path(), problems)
-    return Setup(spec, plan, find_model("http://localhost:1/v1#m"), RunPaths(root), problems.parts, {}, None)
+    return Setup(spec, plan, find_model("smollm2-135m"), RunPaths(root), problems.parts, {}, None)
 
 
 def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
