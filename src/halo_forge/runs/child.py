@@ -61,9 +61,10 @@ def call_in_child(
     child, connection = start_connected("halo_forge.runs.child", task)
     process = child.process
     with connection, child:
+        # An interrupt here kills the child: it has no work yet, and would wait for the rest of the message for ever.
+        with contextlib.suppress(OSError):  # the child has already exited; `_listen` detects that
+            connection.send(argument)
         try:
-            with contextlib.suppress(OSError):  # the child has already exited; `_listen` detects that
-                connection.send(argument)
             end = _listen(connection, process, listener, function, cancel)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(_END_TIMEOUT_S)

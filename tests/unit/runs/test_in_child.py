@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.types.events import Finished
 from support.running import NO_CODE, RIGHT, Events, passes, spec
 
@@ -18,3 +18,13 @@ def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() ->
     run_spec = spec(model=lambda messages: RIGHT if "ok, a." in messages[0]["content"] else NO_CODE, samples=1)
     result = execute_in_child(run_spec, events, threading.Event())
     assert (passes(result), events.of(Finished)) == ({"a": (1, 1), "b": (1, 0)}, [Finished(result)])
+
+
+def test_an_interrupt_before_the_child_has_its_task_ends_it_quietly(capfd: pytest.CaptureFixture[str]) -> None:
+    class Interrupted:
+        def __reduce__(self) -> str:
+            raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        call_in_child("halo_forge.runs.execute:execute", Interrupted(), Events(), threading.Event())
+    assert capfd.readouterr().err == ""
