@@ -50,7 +50,9 @@ class StepLog:
         for line in intact_lines(path, decode_step):
             if not is_finished(key := (line.problem_id, line.index)):
                 steps = self._stored_steps.setdefault((key, line.problem_hash), [])
-                if line.number <= len(steps):  # after a damaged line, later steps are unusable
+                # After a damaged line, later steps are unusable. It may have held the outputs of the last step.
+                lacks_output = bool(steps) and any(call.output is None for call in steps[-1].calls)
+                if line.number < len(steps) or (line.number == len(steps) and not lacks_output):
                     steps[line.number :] = [line.step]  # append it, or replace a known step and drop those after it
 
     def earlier(self, problem: Problem, index: int) -> tuple[Step, ...]:

@@ -78,6 +78,16 @@ def test_a_run_is_locked_at_the_moment_that_it_gets_an_identity(
     assert was_locked == [True, True]
 
 
+def test_an_episode_resumes_at_the_step_whose_outputs_were_in_a_damaged_line(files: RunFiles) -> None:
+    asked = replace(FIRST, calls=(Call("", "ls"),))
+    log = StepLog(files.steps, lambda key: False)
+    for number, step in [(0, asked), (0, FIRST), (1, SECOND)]:
+        log.add(PROBLEM, 0, number, step)
+    log.close()
+    files.steps.write_bytes(files.steps.read_bytes().replace(b'"output": ""', b"\0"))
+    assert StepLog(files.steps, lambda key: False).earlier(PROBLEM, 0) == (asked,)
+
+
 def test_only_the_steps_of_unfinished_episodes_are_kept(files: RunFiles) -> None:
     finished = {("p", 1)}
     log = StepLog(files.steps, finished.__contains__)
