@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO, NamedTuple, TypeVar
 
 import msgspec
 
@@ -90,13 +89,12 @@ class _KeyFields(msgspec.Struct):
     error: str | None = None
 
 
-@dataclass(slots=True)
-class _OpenEpisode:
-    """A running episode: for each step, the offset of its latest line and its token count."""
+class _StepSummary(NamedTuple):
+    """A step of a running episode: the offset of its latest line, and the episode's totals up to this step."""
 
-    offsets: list[int] = field(default_factory=list)
-    tokens: list[int] = field(default_factory=list)
-    last_command: str | None = None
+    offset: int
+    tokens: int
+    last_command: str | None
 
 
 class StoreFollower:
@@ -116,7 +114,7 @@ class StoreFollower:
         self.waiting: dict[SampleKey, int] = {}
         self._files = files
         self._covers = covers
-        self._episodes: dict[SampleKey, _OpenEpisode] = {}
+        self._episodes: dict[SampleKey, list[_StepSummary]] = {}
         self._samples = Tail(files.samples)
         self._generated = Tail(files.generated)
         self._steps = Tail(files.steps)
@@ -176,20 +174,18 @@ class StoreFollower:
             line = decode_step(raw)
         except ValueError:
             return
-        episode = self._episodes.get(key, _OpenEpisode())
-        if line.number > len(episode.offsets):  # a damaged line left a hole, so later steps are unusable
-            return
-        episode.offsets[line.number :] = [offset]  # append a new step, or replace a known one and drop those after it
-        episode.tokens[line.number :] = [line.step.n_tokens or 0]
-        episode.last_command = line.step.last_command or episode.last_command
-        self._episodes[key] = episode
+        earlier = self._episodes.get(key, [])[: line.number]  # a known step is replaced, and those after it are dropped
+        if len(earlier) == line.number:  # otherwise a damaged line left a hole, so later steps are unusable
+            _, tokens, command = earlier[-1] if earlier else (0, 0, None)
+            summary = _StepSummary(offset, tokens + (line.step.n_tokens or 0), line.step.last_command or command)
+            self._episodes[key] = [*earlier, summary]
 
     @property
     def playing(self) -> dict[SampleKey, EpisodeProgress]:
         """The episodes that have a step and no ending, in the order in which they started."""
         return {
-            key: EpisodeProgress(*key, len(episode.offsets), sum(episode.tokens), episode.last_command)
-            for key, episode in self._episodes.items()
+            key: EpisodeProgress(*key, len(steps), steps[-1].tokens, steps[-1].last_command)
+            for key, steps in self._episodes.items()
         }
 
     def judged_sample(self, key: SampleKey) -> JudgedSample | None:
@@ -205,8 +201,8 @@ class StoreFollower:
     def steps(self, key: SampleKey) -> tuple[Step, ...]:
         """Read the steps so far of an episode of `playing`. A call without an output has not ended yet."""
         steps = []
-        for offset in self._episodes.get(key, _OpenEpisode()).offsets:
-            line = line_at(self._files.steps, offset, decode_step)
+        for summary in self._episodes.get(key, ()):
+            line = line_at(self._files.steps, summary.offset, decode_step)
             if line is None or (line.problem_id, line.index) != key:
                 break
             steps.append(line.step)

@@ -82,6 +82,13 @@ def test_a_sample_moves_from_playing_to_waiting_to_judged(files: RunFiles) -> No
     assert (follower.is_outdated(), follower.judged_sample(key)) == (True, None)
 
 
+def test_an_episode_that_starts_again_has_no_command_of_its_earlier_steps(files: RunFiles) -> None:
+    add_steps(files, (0, 0, RAN), (0, 1, ASKED), (0, 0, SILENT))
+    follower = StoreFollower(files)
+    list(follower.read_new())
+    assert follower.playing == {("p", 0): EpisodeProgress("p", 0, 1, 0, None)}
+
+
 def test_only_the_covered_samples_are_followed(files: RunFiles) -> None:
     append(files.samples, *map(judged_line, (1, 0)))
     append(files.generated, *map(generated_line, range(4)))
