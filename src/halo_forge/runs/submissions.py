@@ -15,7 +15,6 @@ from halo_forge.verifiers.verdict import judge
 class JudgedSubmission:
     """A submission with the verdict that halo-forge gave it."""
 
-    problem_id: str
     submission: Submission
     verdict: Verdict | None = None  # None if it was not run; `skipped` says why
     skipped: str = ""
@@ -36,10 +35,9 @@ class JudgedSubmission:
         """Our outcome against the published one, as text, such as ``time_limit, not accepted``."""
         assert self.verdict is not None
         expected = self.submission.expected
-        # If the set allows several kinds of failure, call the published outcome "rejected".
-        has_several_failures = {Outcome.WRONG_ANSWER, Outcome.TIME_LIMIT} <= set(expected)
-        is_any_failure = has_several_failures and Outcome.ACCEPTED not in expected
-        return f"{self.verdict.outcome.value}, not {'rejected' if is_any_failure else expected[0].value}"
+        if self.verdict.passed and {Outcome.WRONG_ANSWER, Outcome.TIME_LIMIT} <= set(expected):
+            return "accepted, not rejected"  # the set allows several kinds of failure
+        return f"{self.verdict.outcome}, not {' or '.join(expected)}"
 
 
 class SubmissionJudge:
@@ -53,13 +51,13 @@ class SubmissionJudge:
     def judge(self, problem: Problem, submission: Submission) -> JudgedSubmission:
         """Judge a submission. Its verdict is that of the first case that fails."""
         if submission.language is None:
-            return JudgedSubmission(problem.id, submission, skipped="in another language, or in several files")
+            return JudgedSubmission(submission, skipped="in another language, or in several files")
         if skip_reason := self._prepare_language(submission.language):
-            return JudgedSubmission(problem.id, submission, skipped=skip_reason)
+            return JudgedSubmission(submission, skipped=skip_reason)
         preamble = problem.preamble if submission.language is problem.language else None
         adapted = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
         verdict = judge(self._verifier, adapted, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
-        return JudgedSubmission(problem.id, submission, verdict)
+        return JudgedSubmission(submission, verdict)
 
     def _prepare_language(self, language: Language) -> str:
         with self._lock:

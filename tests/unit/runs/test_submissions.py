@@ -43,9 +43,7 @@ def test_a_submission_is_judged_in_its_own_language_if_that_is_possible(monkeypa
         (None, "in another language, or in several files"),
     ]:
         submission = replace(SUBMISSION, language=language)
-        assert judge.judge(PROBLEM, submission) == JudgedSubmission(
-            "p", submission, None if skipped else VERDICT, skipped
-        )
+        assert judge.judge(PROBLEM, submission) == JudgedSubmission(submission, None if skipped else VERDICT, skipped)
     assert verifier.prepared == [{Language.PYTHON}, {Language.C}, {Language.GO}]
     in_python, sample = replace(PROBLEM, stop_at_first_failure=True), Sample("p", 0, "source", SampleForm.PROGRAM)
     in_c = replace(in_python, language=Language.C, preamble=None)
@@ -58,10 +56,16 @@ def test_a_submission_is_judged_in_its_own_language_if_that_is_possible(monkeypa
         (Outcome.TIME_LIMIT, (Outcome.ACCEPTED,), "time_limit, not accepted", True),
         (Outcome.ACCEPTED, (Outcome.WRONG_ANSWER,), "accepted, not wrong_answer", False),
         (Outcome.ACCEPTED, (Outcome.WRONG_ANSWER, Outcome.TIME_LIMIT), "accepted, not rejected", True),
+        (
+            Outcome.RUNTIME_ERROR,
+            (Outcome.WRONG_ANSWER, Outcome.TIME_LIMIT),
+            "runtime_error, not wrong_answer or time_limit",
+            True,
+        ),
     ],
 )
 def test_a_disagreement_is_put_in_words(
     ours: Outcome, published: tuple[Outcome, ...], difference: str, too_slow: bool
 ) -> None:
-    judged = JudgedSubmission("p", replace(SUBMISSION, expected=published), replace(VERDICT, outcome=ours))
+    judged = JudgedSubmission(replace(SUBMISSION, expected=published), replace(VERDICT, outcome=ours))
     assert (judged.agrees, judged.difference, judged.may_be_too_slow) == (False, difference, too_slow)
