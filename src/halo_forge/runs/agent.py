@@ -76,7 +76,7 @@ def _agent_settings(spec: RunSpec, config: AgentConfig) -> AgentSettings:
 def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     yield from config.notes
     has_no_temperature = config.temperature is None and "temperature" not in spec.chosen_sampling()
-    if spec.agent_config is not None and has_no_temperature and spec.sampling != "model":
+    if spec.agent_config is not None and has_no_temperature and spec.sampling != "model" and not callable(spec.model):
         yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
-    if config.max_cost is not None and spec.prices is None:
-        yield f"its cost limit of ${config.max_cost:g} applies only with --price-in and --price-out"
+    if config.max_cost is not None and not (spec.price_in or spec.price_out):
+        yield f"its cost limit of ${config.max_cost:g} has no effect, because the run has no prices for tokens"

@@ -102,9 +102,9 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     agent, notes = settings_of(agent_config="c.yaml", price_in=1, price_out=2, temperature=1)
     assert agent is not None
     assert (agent.max_steps, agent.max_cost, agent.prices, notes) == (None, 2, Prices(1, 2), [])
-    assert settings_of(agent_config="c.yaml", max_steps=3, sampling="model")[1] == [
-        "note: --agent-config: its cost limit of $2 applies only with --price-in and --price-out"
-    ]
+    unused = ["note: --agent-config: its cost limit of $2 has no effect, because the run has no prices for tokens"]
+    assert settings_of(agent_config="c.yaml", max_steps=3, sampling="model")[1] == unused
+    assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, model=str)[1] == unused
     assert settings_of(agent_config="c.yaml", price_in=1, price_out=2)[1] == [
         "note: --agent-config: it sets no temperature; add --sampling model to use the model's own, "
         "as mini-swe-agent does"
