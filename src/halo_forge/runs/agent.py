@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -24,8 +25,8 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
 
     program = read_program(str(spec.agent_program))
     output = "results" if spec.output in (None, "-") else spec.output
-    paths_with_tests = [name for name in (spec.prompts, output) if isinstance(name, str)]
-    installation = find_installation(program, paths_with_tests)
+    is_path = isinstance(spec.prompts, str) and os.path.exists(spec.prompts)  # not rows, or the name of a set
+    installation = find_installation(program, [str(spec.prompts), str(output)] if is_path else [str(output)])
     max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
     settings = AgentSettings(
         AgentFormat.TOOLS, max_steps, program.digest, program=program.name, program_version=installation.version

@@ -142,7 +142,8 @@ def test_an_agent_program_is_identified_and_must_not_see_the_tests(
     assert agent == AgentSettings(
         AgentFormat.TOOLS, max_steps or 100, program.digest, program=program.name, program_version="1.2"
     )
-    assert calls == [(program, ["p.jsonl", hidden])]
+    settings_of(agent_program="opencode", prompts="humaneval", output=output)
+    assert calls == [(program, ["p.jsonl", hidden]), (program, [hidden])]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.training.plan import RunPaths
-from halo_forge.training.raft.agent import check_engines, with_default_agent
+from halo_forge.training.raft.agent import check_engines, solver_of, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.resume import stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
@@ -73,6 +73,14 @@ def test_engines_that_do_not_suit_tool_calls_are_refused(settings: dict[str, Any
     check(spec(agent_format="text", **settings))
     with pytest.raises(UserError, match=says):
         check(spec(agent=True, **settings))
+
+
+def test_an_agent_program_may_read_a_folder_without_problems_and_results(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("a.toml").write_text('command = "python a.py"\nread = ["."]')
+    assert solver_of(replace(PLAN, settings=spec(agent_program="a.toml").phase_settings())).agent is not None
 
 
 # Selection

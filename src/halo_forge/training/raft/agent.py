@@ -7,6 +7,7 @@ calls tools, it is converted to a GGUF file for each phase, and llama.cpp runs i
 from __future__ import annotations
 
 import contextlib
+import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -45,8 +46,8 @@ def with_default_agent(spec: _Spec, split: Split, stored: StoredDefaults | None)
 
 def solver_of(plan: Plan) -> Solver:
     """The solver that samples the student. Raises `UserError` if the agent's settings cannot be used."""
-    spec = RunSpec(**plan.settings.given(), model=plan.model, prompts=plan.prompts)
-    return choose_solver(spec, lambda event: None)  # each phase shows the solver's notes
+    spec = RunSpec(**plan.settings.given(), model=plan.model, prompts=plan.prompts, output=os.devnull)
+    return choose_solver(spec, lambda event: None)  # each phase shows the solver's notes, and checks its own output
 
 
 def student_sampling(plan: Plan) -> SamplingSettings:
