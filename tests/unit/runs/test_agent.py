@@ -115,6 +115,12 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     )
 
 
+def test_no_format_is_advised_that_a_configuration_would_refuse() -> None:
+    write_config(step_limit=3)
+    message = refusal(plan, agent_config="c.yaml", model=str)
+    assert message == "engine function has no tool calls; give a GGUF file or a server"
+
+
 @pytest.mark.parametrize(("chosen", "used"), [(None, 0.25), (0.5, 0.5)])
 def test_the_users_temperature_overrides_that_of_a_configuration(chosen: float | None, used: float) -> None:
     write_config({"model_kwargs": {"temperature": 0.25}}, step_limit=3)

@@ -75,6 +75,16 @@ def test_engines_that_do_not_suit_tool_calls_are_refused(settings: dict[str, Any
         check(spec(agent=True, **settings))
 
 
+@pytest.mark.parametrize("option", ["agent_config", "agent_program"])
+def test_no_format_is_advised_that_the_agent_would_refuse(tmp_path: Path, option: str) -> None:
+    file = tmp_path / "a.toml"
+    config = "agent: {system_template: s, instance_template: '{{task}}', step_limit: 1}"
+    file.write_text(config if option == "agent_config" else 'command = "python a.py"\nshell_tool = "sh"')
+    chosen = spec(engine="transformers", **{option: file})
+    with pytest.raises(UserError, match=f"leave it out, or give an --{option.replace('_', '-')} "):
+        check_engines(replace(PLAN, settings=chosen.phase_settings()))
+
+
 def test_an_agent_program_may_read_a_folder_without_problems_and_results(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -40,7 +40,7 @@ class AgentSolver:
         engine = probe.as_engine(model)
         workspaces()  # this call and the next ones are made only for their errors and warnings
         if self._has_tools:
-            probe.tool_advice(engine)
+            _tool_advice(engine, self.config)
         probe.stated_context(engine)
         return []
 
@@ -65,6 +65,11 @@ class AgentSolver:
         return self.config.format is AgentFormat.TOOLS
 
 
+def _tool_advice(engine: Engine, config: AgentConfig) -> str:
+    # A file of mini-swe-agent, in which a command submits the work, decides the format itself.
+    return probe.tool_advice(engine, has_text_format=not config.submitting.needs_command)
+
+
 def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Event) -> AgentConfig:
     """Play a small conversation: a call, its result, a format error, and another turn. No command is run.
 
@@ -73,7 +78,7 @@ def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Ev
     too, and count as the model's failure.
     """
     if config.format is AgentFormat.TOOLS:
-        question, first_step = probe.first_tool_call(engine, probe.tool_advice(engine), cancel)
+        question, first_step = probe.first_tool_call(engine, _tool_advice(engine, config), cancel)
         reply = probe.next_reply(engine, config.format, question, [first_step], cancel)
         second_reply = probe.require_accepted(reply, engine, "a tool call and its result")
     else:  # the conversation is plain text, so invented replies are enough

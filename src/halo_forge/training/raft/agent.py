@@ -34,7 +34,6 @@ from halo_forge.training.split import Split
 
 _Spec = TypeVar("_Spec", bound=RaftSettings)
 _GGUF_FILE_TYPE = "f16"
-_TEXT_FORMAT_HINT = "add --agent-format text"
 
 
 def with_default_agent(spec: _Spec, split: Split, stored: StoredDefaults | None) -> _Spec:
@@ -54,37 +53,43 @@ def student_sampling(plan: Plan) -> SamplingSettings:
     return solver_of(plan).sampling(plan.settings.sampling_settings())
 
 
+def _advice_without_tools(plan: Plan) -> str:
+    if plan.settings.agent_program is not None:
+        return "give an --agent-program that calls no tools"
+    return "give an --agent-config for the format text" if plan.settings.agent_config else "add --agent-format text"
+
+
 def check_engines(plan: Plan) -> None:
     """Raise `UserError` if the agent calls tools, and the student's engine or the teacher's does not support that."""
     if not student_sampling(plan).offers_tools:
         return
-    settings, teacher = plan.settings, plan.teacher
+    settings, teacher, alternative = plan.settings, plan.teacher, _advice_without_tools(plan)
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"
-        raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {_TEXT_FORMAT_HINT}")
+        raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {alternative}")
     if LlamaOptions.parse(settings.engine_option).chat_template is not None:
         advice = "save it as chat_template.jinja in the model's directory"
         raise UserError(f"--engine-option chat_template: the model is trained with its own template; {advice}")
     # `EXTRAS` is keyed by the engines that load Hugging Face checkpoints.
     if teacher is not None and (engine := find_model(teacher.model, teacher.settings.engine).engine) in EXTRAS:
         raise ModelError(
-            f"--teacher: engine {engine} has no tool calls; give a GGUF file or a server, or {_TEXT_FORMAT_HINT}"
+            f"--teacher: engine {engine} has no tool calls; give a GGUF file or a server, or {alternative}"
         )
 
 
-def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
+def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
     """Raise `ModelError` if the model cannot be sampled or trained with tool calls."""
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}], "a prompt with tools"):
-        raise ModelError(f"the model's chat template ignores tools; {_TEXT_FORMAT_HINT}")
+        raise ModelError(f"the model's chat template ignores tools; {_advice_without_tools(plan)}")
     from halo_forge.models.gguf_export.tokenizer import NeedsConverter
     from halo_forge.models.gguf_export.write import check_supported
     from halo_forge.models.transformers.load import read_config
 
     try:
-        check_supported(base, read_config(resolve(base, fetch)))
+        check_supported(plan.base, read_config(resolve(plan.base, fetch)))
     except NeedsConverter as error:
-        what = f"llama.cpp runs a model that calls tools, and {base} cannot be written as GGUF here"
-        raise ModelError(f"{what}: {error.reason}; {_TEXT_FORMAT_HINT}") from None
+        what = f"llama.cpp runs a model that calls tools, and {plan.base} cannot be written as GGUF here"
+        raise ModelError(f"{what}: {error.reason}; {_advice_without_tools(plan)}") from None
 
 
 @contextlib.contextmanager

@@ -178,7 +178,7 @@ def _plan_student(
 def _checked_student(plan: Plan, problems: Sequence[Problem], tokenizer: Callable[[], PromptTokenizer]) -> EnginePlan:
     """The engine's plan for `plan.base`. Raises `UserError` if that model can't be sampled as the run requires."""
     if student_sampling(plan).offers_tools:  # the file for llama.cpp is not written yet
-        check_tool_calling(plan.base, tokenizer())
+        check_tool_calling(plan, tokenizer())
         return EnginePlan(plan.settings.engine)
 
     engine, _ = _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
