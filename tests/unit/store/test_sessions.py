@@ -184,6 +184,14 @@ def test_a_later_try_counts_only_after_a_failure(files: RunFiles) -> None:
     assert (files.tries.exists(), Path(f"{files.tries}.old-2").is_dir()) == (False, True)
 
 
+def test_a_damaged_try_that_no_sample_needs_is_not_read(files: RunFiles) -> None:
+    files.tries.mkdir()
+    files.of_try(Feedback.FULL, 2).samples.write_bytes(b"damaged\n")
+    with RunStore.open(files.result.with_name("first.json"), IDENTITY) as store:
+        judge(store, sample(0), Outcome.ACCEPTED)
+        assert [number for number, _ in read_tries(files, Feedback.FULL, 2, store.read_judged())] == [1]
+
+
 def test_a_servers_error_is_asked_again_and_a_judge_error_is_judged_again(files: RunFiles) -> None:
     unanswered = [replace(sample(index), error="500") for index in (3, 4)]
     with RunStore.open(files.result, IDENTITY) as store:
