@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -24,8 +25,8 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
 
     program = read_program(str(spec.agent_program))
     output = "results" if spec.output in (None, "-") else spec.output
-    paths_with_tests = [name for name in (spec.prompts, output) if isinstance(name, str)]
-    installation = find_installation(program, paths_with_tests)
+    is_path = isinstance(spec.prompts, str) and os.path.exists(spec.prompts)  # not rows, or the name of a set
+    installation = find_installation(program, [str(spec.prompts), str(output)] if is_path else [str(output)])
     max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
     settings = AgentSettings(
         AgentFormat.TOOLS, max_steps, program.digest, program=program.name, program_version=installation.version
@@ -76,7 +77,7 @@ def _agent_settings(spec: RunSpec, config: AgentConfig) -> AgentSettings:
 def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     yield from config.notes
     has_no_temperature = config.temperature is None and "temperature" not in spec.chosen_sampling()
-    if spec.agent_config is not None and has_no_temperature and spec.sampling != "model":
+    if spec.agent_config is not None and has_no_temperature and spec.sampling != "model" and not callable(spec.model):
         yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
-    if config.max_cost is not None and spec.prices is None:
-        yield f"its cost limit of ${config.max_cost:g} applies only with --price-in and --price-out"
+    if config.max_cost is not None and not (spec.price_in or spec.price_out):
+        yield f"its cost limit of ${config.max_cost:g} has no effect, because the run has no prices for tokens"

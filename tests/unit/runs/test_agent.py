@@ -102,9 +102,9 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     agent, notes = settings_of(agent_config="c.yaml", price_in=1, price_out=2, temperature=1)
     assert agent is not None
     assert (agent.max_steps, agent.max_cost, agent.prices, notes) == (None, 2, Prices(1, 2), [])
-    assert settings_of(agent_config="c.yaml", max_steps=3, sampling="model")[1] == [
-        "note: --agent-config: its cost limit of $2 applies only with --price-in and --price-out"
-    ]
+    unused = ["note: --agent-config: its cost limit of $2 has no effect, because the run has no prices for tokens"]
+    assert settings_of(agent_config="c.yaml", max_steps=3, sampling="model")[1] == unused
+    assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, model=str)[1] == unused
     assert settings_of(agent_config="c.yaml", price_in=1, price_out=2)[1] == [
         "note: --agent-config: it sets no temperature; add --sampling model to use the model's own, "
         "as mini-swe-agent does"
@@ -113,6 +113,12 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     assert refusal(settings_of, agent_config="c.yaml", agent_format=other) == (
         f"--agent-config c.yaml is for the format {agent.format}; leave --agent-format out"
     )
+
+
+def test_no_format_is_advised_that_a_configuration_would_refuse() -> None:
+    write_config(step_limit=3)
+    message = refusal(plan, agent_config="c.yaml", model=str)
+    assert message == "engine function has no tool calls; give a GGUF file or a server"
 
 
 @pytest.mark.parametrize(("chosen", "used"), [(None, 0.25), (0.5, 0.5)])
@@ -142,7 +148,8 @@ def test_an_agent_program_is_identified_and_must_not_see_the_tests(
     assert agent == AgentSettings(
         AgentFormat.TOOLS, max_steps or 100, program.digest, program=program.name, program_version="1.2"
     )
-    assert calls == [(program, ["p.jsonl", hidden])]
+    settings_of(agent_program="opencode", prompts="humaneval", output=output)
+    assert calls == [(program, ["p.jsonl", hidden]), (program, [hidden])]
 
 
 @pytest.mark.parametrize(

@@ -78,6 +78,16 @@ def test_a_run_is_locked_at_the_moment_that_it_gets_an_identity(
     assert was_locked == [True, True]
 
 
+def test_an_episode_resumes_at_the_step_whose_outputs_were_in_a_damaged_line(files: RunFiles) -> None:
+    asked = replace(FIRST, calls=(Call("", "ls"),))
+    log = StepLog(files.steps, lambda key: False)
+    for number, step in [(0, asked), (0, FIRST), (1, SECOND)]:
+        log.add(PROBLEM, 0, number, step)
+    log.close()
+    files.steps.write_bytes(files.steps.read_bytes().replace(b'"output": ""', b"\0"))
+    assert StepLog(files.steps, lambda key: False).earlier(PROBLEM, 0) == (asked,)
+
+
 def test_only_the_steps_of_unfinished_episodes_are_kept(files: RunFiles) -> None:
     finished = {("p", 1)}
     log = StepLog(files.steps, finished.__contains__)
@@ -172,6 +182,14 @@ def test_a_later_try_counts_only_after_a_failure(files: RunFiles) -> None:
     files.generated.unlink()  # later tries without the first ones are of no use
     RunStore.open(files.result, IDENTITY).close()
     assert (files.tries.exists(), Path(f"{files.tries}.old-2").is_dir()) == (False, True)
+
+
+def test_a_damaged_try_that_no_sample_needs_is_not_read(files: RunFiles) -> None:
+    files.tries.mkdir()
+    files.of_try(Feedback.FULL, 2).samples.write_bytes(b"damaged\n")
+    with RunStore.open(files.result.with_name("first.json"), IDENTITY) as store:
+        judge(store, sample(0), Outcome.ACCEPTED)
+        assert [number for number, _ in read_tries(files, Feedback.FULL, 2, store.read_judged())] == [1]
 
 
 def test_a_servers_error_is_asked_again_and_a_judge_error_is_judged_again(files: RunFiles) -> None:
