@@ -26,10 +26,10 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
         ChildHung: the child was inactive for a long time, and was killed.
     """
     limit_openmp_spinning()
-    child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True)
+    child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True, errors="replace")
     assert child.process.stdout is not None
     with child.process.stdout as lines, child, closing(HangWatch(child, log)) as watch:
-        threading.Thread(target=_kill_when_cancelled, args=(child, cancel), daemon=True).start()
+        threading.Thread(target=_kill_at_end, args=(child, cancel), daemon=True).start()
         for line in lines:
             on_line(line)
         status = child.process.wait()
@@ -40,8 +40,8 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
     return status
 
 
-def _kill_when_cancelled(child: Child, cancel: threading.Event) -> None:
-    while child.process.poll() is None:
-        if cancel.wait(_POLL_S):
-            child.kill()
-            return
+def _kill_at_end(child: Child, cancel: threading.Event) -> None:
+    """Kill the child when cancelled. If it ends by itself, kill its workers, which would keep its output open."""
+    while child.process.poll() is None and not cancel.is_set():
+        cancel.wait(_POLL_S)
+    child.kill()

@@ -69,6 +69,19 @@ def test_a_process_that_was_killed(tmp_path: Path) -> None:
     assert child.listen([name], threading.Event(), print, 2) == -signal.SIGKILL
 
 
+def test_a_worker_that_outlives_the_process_is_not_waited_for(tmp_path: Path) -> None:
+    name = module(tmp_path, "if os.fork(): os.kill(os.getpid(), signal.SIGKILL)\ntime.sleep(10)\nprint('alive')")
+    heard: list[str] = []
+    assert child.listen([name], threading.Event(), heard.append, 2) == -signal.SIGKILL
+    assert heard == []
+
+
+def test_a_library_may_print_any_bytes(tmp_path: Path) -> None:
+    heard: list[str] = []
+    child.listen([module(tmp_path, r"os.write(1, b'a\xff')")], threading.Event(), heard.append, 2)
+    assert heard == ["a\ufffd"]
+
+
 def test_lines_are_heard_in_order_and_the_rest_is_logged(tmp_path: Path) -> None:
     name = module(tmp_path, "print('one'); print('wrong', file=sys.stderr); print('zwei ü'); print('no end', end='')")
     heard: list[str] = []
