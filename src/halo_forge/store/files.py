@@ -12,6 +12,7 @@ import os
 import shutil
 import struct
 import sys
+import tempfile
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -22,6 +23,7 @@ from halo_forge.errors import StoreError
 from halo_forge.types import Feedback
 
 ADVICE_FOR_ANY_PATH = "make it writable, or choose another path"  # if --output may not be what chose the path
+_SCRATCH_LOCK = "halo-forge.lock"
 _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".samples.jsonl",
     ".generated.jsonl",
@@ -133,6 +135,22 @@ def lock(path: Path) -> int:
                     _set_visible_lock(fd, fcntl.F_RDLCK)
                     unless_locked.pop_all()
                     return fd
+
+
+@contextmanager
+def scratch_folder(parent: Path, prefix: str) -> Iterator[Path]:
+    """A temporary folder in `parent`. It is locked, so that those of killed processes can be deleted first."""
+    for lock_file in parent.glob(f"{prefix}*/{_SCRATCH_LOCK}"):
+        with suppress(StoreError, OSError):  # it is in use
+            unlock(lock(lock_file))
+            shutil.rmtree(lock_file.parent)
+
+    with ExitStack() as stack:
+        with store_errors(parent):
+            parent.mkdir(parents=True, exist_ok=True)
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=prefix, dir=parent)))
+            stack.callback(unlock, lock(folder / _SCRATCH_LOCK))
+        yield folder
 
 
 def unlock(fd: int) -> None:

@@ -27,14 +27,9 @@ def model_folders(base: Path) -> list[Path]:
     return [weights.base, *weights.adapters]
 
 
-def examples_output(paths: CyclePaths) -> Output:
-    """The file that every training writes first."""
-    return Output(paths.examples, lines_with("prompt", "answer", "problem_id", "cycle"))
-
-
 def training_outputs(paths: CyclePaths, *, exports: bool) -> list[Output]:
     """The files of one training. Without `exports`, a GGUF file is among them only if it is ours."""
-    examples = examples_output(paths)
+    examples = Output(paths.examples, lines_with("prompt", "answer", "problem_id", "cycle"))  # is written first
     is_our_model = beside(examples, partial(_is_trained_here, paths))
     gguf = Output(paths.gguf, beside(examples, partial(_is_exported_here, paths)))
     return [

@@ -48,7 +48,7 @@ from halo_forge.training.sft_data import as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns
 from halo_forge.training.spec import SftSpec
 from halo_forge.training.summary import measured_training, training_figures
-from halo_forge.training.trial import remove_killed_trials, try_training
+from halo_forge.training.trial import try_training
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION, __version__
@@ -144,7 +144,6 @@ def _train(
     try_training(trainer, base, settings, exporter, paths.root, disk)
 
     done_marker.lock_directory(paths.root)
-    remove_killed_trials(paths.root)
     if spec.fresh or paths.record.exists():  # a finished model is only trained again if its files have changed
         set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)

@@ -5,26 +5,22 @@ An error then shows at once, and not after hours of sampling and training.
 
 from __future__ import annotations
 
-import shutil
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import TrainingError, UserError
+from halo_forge.errors import TrainingError, UserError, last_line
 from halo_forge.models.directories import weight_bytes
 from halo_forge.store import files
 from halo_forge.training.examples import Example, with_end, write_examples
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.job import Speeds, TrainSettings, read_figures
-from halo_forge.training.outputs import examples_output
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths, Plan
 from halo_forge.training.resources import DiskNeeds
 
-_FOLDER_PREFIX = "tmp.trial-"
 # Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
 _PROMPT, _ANSWER = (10, 11, 12, 13), [14, 15, 16]
 
@@ -53,7 +49,7 @@ def try_training(
         try:
             trainer.train(base, paths, settings, trial=True)
         except TrainingError as error:
-            last_log_line = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
+            last_log_line = last_line(paths.log.read_bytes()) or "it printed nothing"
             raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted
         speeds = read_figures(paths.figures).speeds
         trial = Trial(time.monotonic() - started, None if speeds is None else Speeds(*speeds))
@@ -73,22 +69,12 @@ def _trial_folder(root: Path) -> Iterator[Path]:
     """A temporary folder in `root`. The system's temp directory may be in memory, and too small for a model."""
     new_folders = [folder for folder in (root, *root.absolute().parents) if not folder.exists()]
     try:
-        with files.store_errors(root):
-            root.mkdir(parents=True, exist_ok=True)
-            temporary = tempfile.TemporaryDirectory(prefix=_FOLDER_PREFIX, dir=root)
-        with temporary as name:
-            yield Path(name)
+        with files.scratch_folder(root, "tmp.trial-") as scratch:
+            yield scratch
     finally:
         for folder in new_folders:
             with suppress(OSError):  # another run has begun to use it
                 folder.rmdir()
-
-
-def remove_killed_trials(root: Path) -> None:
-    """Delete the models of trials that were killed. The caller has to hold the lock of `root`."""
-    for folder in root.glob(f"{_FOLDER_PREFIX}*"):
-        if examples_output(CyclePaths(folder)).is_ours():
-            shutil.rmtree(folder, ignore_errors=True)
 
 
 def check_enough_steps(plan: Plan) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, model_directory
+from halo_forge.store.files import scratch_folder
 from halo_forge.training import done_marker, resources
 from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import ADAPTER, FINAL_MODEL
@@ -37,6 +39,16 @@ def test_an_option_that_would_not_be_enough_is_not_advised(tmp_path: Path, monke
     with pytest.raises(UserError, match="GB; make room"):
         FIVE_CYCLES.check(tmp_path)
     replace(FIVE_CYCLES, trainings=0, exported=50 * GB).check(tmp_path)  # a finished run can be shown again
+
+
+def test_only_the_scratch_folders_of_killed_processes_are_deleted(tmp_path: Path) -> None:
+    mine = tmp_path / "tmp.trial-mine"
+    mine.mkdir()
+    with scratch_folder(tmp_path, "tmp.trial-") as in_use:
+        shutil.copytree(in_use, tmp_path / "tmp.trial-killed")
+        with scratch_folder(tmp_path, "tmp.trial-") as new:
+            assert set(tmp_path.iterdir()) == {mine, in_use, new}
+    assert list(tmp_path.iterdir()) == [mine]
 
 
 @pytest.mark.parametrize("is_killed", [False, True])

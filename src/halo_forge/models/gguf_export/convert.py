@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import tempfile
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -53,25 +52,25 @@ def write_gguf(
     quantizes = needs_quantizer(quantization, imatrix)
     # The disk has to hold the converted file, the merged weights, and a quantised file of about half the size.
     copies = 1 + (0 if is_merged else 1) + (0.5 if quantizes else 0)
-    _check_disk_space(target.parent, weight_bytes(weights.base) * copies)
     dtype = stored_dtype_name(config)
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
-    with files.store_errors(target), tempfile.TemporaryDirectory(prefix=".export-", dir=target.parent) as temp_dir:
-        directory, file = weights.base, Path(temp_dir, "converted.gguf")
+    with files.store_errors(target), files.scratch_folder(target.parent, ".export-") as temp_dir:
+        _check_disk_space(target.parent, weight_bytes(weights.base) * copies)
+        directory, file = weights.base, temp_dir / "converted.gguf"
         if not is_merged:
             stage("merging the weights")
-            directory = _save_merged(weights, dtype, Path(temp_dir, short_name(weights.path)))
+            directory = _save_merged(weights, dtype, temp_dir / short_name(weights.path))
         stage(f"converting to {file_type}")
         try:
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
-            options = [*_style_options(directory, Path(temp_dir)), *_mtp_options(directory, config)]
+            options = [*_style_options(directory, temp_dir), *_mtp_options(directory, config)]
             tools.convert(directory, file, file_type, f"{weights.path}: {error.reason}", options)
             _check_output_layer(directory, file, weights.path)
             _check_loads(file, weights.path)
         if quantizes:
             stage(f"quantising to {quantization}")
-            converted, file = file, Path(temp_dir, "quantized.gguf")
+            converted, file = file, temp_dir / "quantized.gguf"
             tools.quantize(converted, file, quantization, imatrix)
         files.sync(file)
         file.replace(target)

@@ -62,7 +62,6 @@ from halo_forge.training.resume import StoredDefaults, check_resumable, claim, c
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
-from halo_forge.training.trial import remove_killed_trials
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
 from halo_forge.types.plan import DryRun
@@ -253,7 +252,6 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     notes = preflight(setup, planned, trainer, listener)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
-    remove_killed_trials(paths.root)
     to_train = pluralise(len(plan.train), "problem")
     listener(Note(f"{to_train} to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"))
     listener(Planned(planned))
