@@ -1,6 +1,6 @@
 """Decides which checkpoint an interrupted training resumes from. TRL writes and loads the checkpoints themselves.
 
-A checkpoint counts only if it was written completely, and for the same model, examples and settings.
+A checkpoint counts only if it was written completely, and for the same model path, examples and settings.
 """
 
 from __future__ import annotations

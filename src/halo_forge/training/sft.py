@@ -16,7 +16,7 @@ from pathlib import Path
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError, UserError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, resolve
+from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_style import trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -216,7 +216,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     try:
         record = json.loads(paths.record.read_bytes())
         changes = differences(_comparable_identity(record["asked"]), _comparable_identity(requested))
-        if not changes and record.get("halo_forge") == __version__:  # earlier releases counted the steps differently
+        if not changes and not record["halo_forge"].startswith(("1.0.", "1.1.")):  # they counted the steps differently
             trained = record["training"]
             steps = TrainSettings.from_json(requested["settings"]).total_steps(trained["examples"])
             changes = differences({"steps": trained["steps"]}, {"steps": steps})
@@ -226,8 +226,13 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
         shown = join_differences(changes, limit=6)
         raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
 
+    stages, base_stages = Checkpoint(paths.final_model).stages(), Checkpoint(Path(requested["base"])).stages()
+    if stages and base_stages and base_stages[-1] not in stages:
+        raise StoreError(f"{paths.root} was trained from an earlier version of {requested['model']}; {advice}")
+
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
     """The identity without what may differ for the same model, such as how it and the data file were typed."""
     data = {"data": None} if identity.get("data_sha256") else {}
-    return identity | data | {"model": None, "settings": identity["settings"] | {"steps": None, "micro_batch": None}}
+    model = {"model": None, "base": os.path.realpath(identity["base"])}
+    return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

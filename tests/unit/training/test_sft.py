@@ -13,6 +13,7 @@ import pytest
 from halo_forge.errors import ModelError, StoreError, UserError
 from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.directories import model_directory
+from halo_forge.models.prompt_style import record_style
 from halo_forge.models.registry import ModelSource
 from halo_forge.runs import inputs
 from halo_forge.store.ownership import declare
@@ -26,8 +27,8 @@ from halo_forge.training.sft import (
     _refuse_other_uses,
 )
 from halo_forge.training.spec import SftSpec, weight_type
+from halo_forge.types import PromptStyle
 from halo_forge.types.events import ignore
-from halo_forge.version import __version__
 
 PLAIN = {"model": "m", "data": "a.jsonl"}
 
@@ -176,8 +177,8 @@ def test_a_place_of_something_else(tmp_path: Path, name: str) -> None:
 
 def test_other_settings_are_named_and_a_record_that_is_none_too(tmp_path: Path) -> None:
     place = SftPaths(tmp_path)
-    asked = {"model": "m", "settings": {"seed": 0, "learning_rate": None}}
-    place.record.write_text(json.dumps({"asked": asked}))
+    asked = {"model": "m", "base": "m", "settings": {"seed": 0, "learning_rate": None}}
+    place.record.write_text(json.dumps({"asked": asked, "halo_forge": "1.1.0"}))
     _refuse_other_settings(place, asked)
     with pytest.raises(StoreError, match=r"trained with other settings \(settings.seed: 0 there, 1 now\); .*--fresh"):
         _refuse_other_settings(place, {**asked, "settings": {**asked["settings"], "seed": 1}})
@@ -196,14 +197,28 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
 
     (tmp_path / "a.jsonl").write_text("{}")
     place = SftPaths(tmp_path)
-    record = {"asked": asked(), "halo_forge": __version__, "training": {"examples": 24, "steps": 30}}
+    record = {"asked": asked(), "halo_forge": "1.2.0", "training": {"examples": 24, "steps": 30}}
     place.record.write_text(json.dumps(record))
     _refuse_other_settings(place, asked(f"{tmp_path}/./a.jsonl", micro_batch=1))
-    _refuse_other_settings(place, asked() | {"model": "m/"})
-    with pytest.raises(StoreError, match='base: "m" there'):
+    _refuse_other_settings(place, asked() | {"model": "m/", "base": str(Path("m").absolute())})
+    with pytest.raises(StoreError, match=r'base: .*/m" there'):
         _refuse_other_settings(place, asked() | {"model": "other", "base": "other"})
     with pytest.raises(StoreError, match="steps: 30 there, 9 now"):
         _refuse_other_settings(place, asked(epochs=3))
+
+
+def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Path) -> None:
+    place, base = SftPaths(tmp_path), tmp_path / "base"
+    asked = _identity(SftSpec(**PLAIN), base)
+    place.record.write_text(json.dumps({"asked": asked, "halo_forge": "1.1.0"}))
+    for folder, stages in ((base, ["a", "b"]), (place.final_model, ["a", "b", "c"])):
+        folder.mkdir()
+        record_style(folder, PromptStyle.CHAT, stages)
+    _refuse_other_settings(place, asked)
+
+    record_style(base, PromptStyle.CHAT, ["a", "x"])
+    with pytest.raises(StoreError, match=r"from an earlier version of m; .*--fresh"):
+        _refuse_other_settings(place, asked)
 
 
 def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
