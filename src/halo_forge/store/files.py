@@ -140,14 +140,14 @@ def lock(path: Path) -> int:
 @contextmanager
 def scratch_folder(parent: Path, prefix: str) -> Iterator[Path]:
     """A temporary folder in `parent`. It is locked, so that those of killed processes can be deleted first."""
-    for lock_file in parent.glob(f"{prefix}*/{_SCRATCH_LOCK}"):
-        with suppress(StoreError, OSError):  # it is in use
-            unlock(lock(lock_file))
-            shutil.rmtree(lock_file.parent)
-
     with ExitStack() as stack:
         with store_errors(parent):
             parent.mkdir(parents=True, exist_ok=True)
+            for lock_file in list(parent.glob(f"{prefix}*/{_SCRATCH_LOCK}")):
+                with suppress(StoreError, OSError):  # it is in use
+                    unlock(lock(lock_file))
+                    shutil.rmtree(lock_file.parent)
+
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=prefix, dir=parent)))
             stack.callback(unlock, lock(folder / _SCRATCH_LOCK))
         yield folder

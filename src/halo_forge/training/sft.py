@@ -1,6 +1,6 @@
 """`execute` performs a whole supervised training: it reads the answers, trains on them, and records the metrics.
 
-It locks the output directory until this process ends. `halo_forge.api` calls it in a child process.
+A training locks its directory until this process ends. `halo_forge.api` calls it in a child process.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from itertools import groupby, islice
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
-from halo_forge.errors import StoreError, UserError
+from halo_forge.errors import StoreError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
@@ -148,9 +148,9 @@ def _train(
         set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
-    sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
+    sequences = "" if answers == len(examples) else f" in {pluralise(len(examples), 'sequence')}"
     tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
-    listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))
+    listener(Note(f"{pluralise(answers, 'answer')} to learn{sequences}, {pluralise(tokens, 'token')} in the loss"))
     for line in remark_lines(data.remarks):
         listener(Note(line))
     wall_s = trainer.train(base, paths, settings, learned=data.fingerprints)
@@ -180,7 +180,8 @@ def _references(
     if (warning := shown_tests_warning(problems.problems)) is not None:
         listener(Note(warning))
 
-    by_id, data = {problem.id: problem for problem in problems.problems}, Encoded()
+    by_id = {problem.id: problem for problem in problems.problems}
+    data = Encoded(notes=[f"note: {line}" for line in problems.notes])
     references = passing_references(problems, tokenizer, JudgingSettings(), listener, cancel)
     for reference in references:
         problem = by_id[reference.sample.problem_id]
@@ -190,7 +191,7 @@ def _references(
             data.fingerprints.append(Fingerprint.of(problem))
 
     if too_long := len(references) - len(data.examples):
-        listener(Note(f"note: {too_long} of them do not fit into the model's context, and are left out"))
+        listener(Note(f"note: {pluralise(too_long, 'reference is', 'references are')} too long, and left out"))
     if not data.examples:
         raise UserError(f"{problems.name} has no reference solution that can be learned; see halo-forge data check")
     return data
@@ -206,7 +207,7 @@ def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
 def _refuse_other_uses(root: Path) -> None:
     """As a ``--model``, the folder has to mean the new model, and no other."""
     for name in _OTHER_USES:
-        if (root / name).exists():
+        if os.path.exists(root / name):
             raise StoreError(f"{root} holds something else ({name}); choose another --output")
 
 

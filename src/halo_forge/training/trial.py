@@ -5,6 +5,7 @@ An error then shows at once, and not after hours of sampling and training.
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -67,7 +68,7 @@ def try_training(
 @contextmanager
 def _trial_folder(root: Path) -> Iterator[Path]:
     """A temporary folder in `root`. The system's temp directory may be in memory, and too small for a model."""
-    new_folders = [folder for folder in (root, *root.absolute().parents) if not folder.exists()]
+    new_folders = [folder for folder in (root, *root.absolute().parents) if not os.path.exists(folder)]
     try:
         with files.scratch_folder(root, "tmp.trial-") as scratch:
             yield scratch
