@@ -23,7 +23,7 @@ import transformers
 
 from e2e.conftest import CommandLine
 from halo_forge._util.child import Child
-from halo_forge.errors import ModelError, StoreError
+from halo_forge.errors import ModelError, StoreError, UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
 from halo_forge.models.gguf_export.modelfile import go_template
@@ -32,7 +32,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.remote.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.training.examples import load_tokenizer
-from halo_forge.training.exporting.model import ModelExport, export_model
+from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import PromptStyle
 from support.fixtures_models import THINKING_TEMPLATE, with_template
@@ -130,6 +130,20 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
     small_model("window", small_directory, tmp_path / "mistral", num_hidden_layers=1)
     with pytest.raises(ModelError, match=r"mistral model.*convert_hf_to_gguf.py; run: git clone"):
         export(tmp_path / "mistral", tmp_path / "out", quantization="f16")
+
+
+def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: ModelExport, tmp_path: Path) -> None:
+    spec = ModelExportSpec(model=model, quantization="q8_0", output=tmp_path)
+    check = ExportCheck.of("demo", {"margin": 5, "fim_template": "qwen", "few_shot": "missing", "n_few_shot": 1})
+    with pytest.raises(UserError):  # so that nothing is sampled
+        export_model(spec, check, print, threading.Event())
+    assert made.modelfile is not None
+    assert (tmp_path / "Modelfile").read_text() == made.modelfile.read_text()
+
+
+def test_a_name_that_is_too_long_is_refused(model: Path, tmp_path: Path) -> None:
+    with pytest.raises(StoreError, match="name too long"):
+        export(model, tmp_path / ("x" * 300), quantization="f16")
 
 
 def test_a_folder_with_other_files_is_refused(model: Path) -> None:

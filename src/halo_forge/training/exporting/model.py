@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -63,7 +63,7 @@ class ExportCheck:
 
     @classmethod
     def of(cls, prompts: str, options: Mapping[str, Any]) -> ExportCheck:
-        """Validate the options and the problems now, because the conversion before the check takes minutes."""
+        """Validate the margin and the problems now, because the conversion before the check takes minutes."""
         if "margin" not in options:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
         settings = DecideSettings(**options, require="no-worse")
@@ -106,13 +106,13 @@ def export_model(
     name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
     folder = Path("models", name) if spec.output is None else Path(spec.output)
     gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)  # --gguf names an existing file
-    needs_conversion = spec.gguf is None and (spec.fresh or not gguf.exists())
+    needs_conversion = spec.gguf is None and (spec.fresh or not os.path.exists(gguf))
     if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)), hub.fetch)
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
-        tokenizer = load_tokenizer(weights.path, sampling)
+        tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
         identity = _identity(spec, weights, quantization)
     outputs = _outputs(folder, gguf if spec.gguf is None else None)
     check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
@@ -138,7 +138,7 @@ def _find_source(spec: ModelExportSpec) -> ModelSource:
     """The model to export, after the checks of the spec's files that need no library."""
     source = find_model(str(spec.model))
     if source.hub_id is None and (source.path is None or not source.path.is_dir()):
-        raise ModelError(f"{source.name} is {source.why}; give a model's directory, an adapter, or a hub id")
+        raise ModelError(f"{source.name} cannot be converted; give a transformers model's directory, adapter or hub id")
     if spec.gguf is not None:
         if not str(spec.gguf).endswith(".gguf"):
             raise UserError(f"--gguf {spec.gguf}: give a file with the extension .gguf")
