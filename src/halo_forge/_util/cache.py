@@ -174,7 +174,7 @@ def _remove_abandoned(parent: Path) -> None:
 
 def free_bytes(path: Path) -> int:
     """The free space on the disk that holds `path`, which need not exist yet."""
-    existing = next(candidate for candidate in (path, *path.absolute().parents) if candidate.exists())
+    existing = next(candidate for candidate in (path, *path.absolute().parents) if os.path.exists(candidate))
     return shutil.disk_usage(existing).free
 
 
