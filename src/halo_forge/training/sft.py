@@ -1,6 +1,6 @@
 """`execute` performs a whole supervised training: it reads the answers, trains on them, and records the metrics.
 
-It locks the output directory until this process ends. `halo_forge.api` calls it in a child process.
+A training locks its directory until this process ends. `halo_forge.api` calls it in a child process.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from itertools import groupby, islice
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
-from halo_forge.errors import StoreError, UserError
+from halo_forge.errors import StoreError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, resolve
+from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_style import trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -48,7 +48,7 @@ from halo_forge.training.sft_data import as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns
 from halo_forge.training.spec import SftSpec
 from halo_forge.training.summary import measured_training, training_figures
-from halo_forge.training.trial import remove_killed_trials, try_training
+from halo_forge.training.trial import try_training
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION, __version__
@@ -144,14 +144,13 @@ def _train(
     try_training(trainer, base, settings, exporter, paths.root, disk)
 
     done_marker.lock_directory(paths.root)
-    remove_killed_trials(paths.root)
     if spec.fresh or paths.record.exists():  # a finished model is only trained again if its files have changed
         set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
-    sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
+    sequences = "" if answers == len(examples) else f" in {pluralise(len(examples), 'sequence')}"
     tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
-    listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))
+    listener(Note(f"{pluralise(answers, 'answer')} to learn{sequences}, {pluralise(tokens, 'token')} in the loss"))
     for line in remark_lines(data.remarks):
         listener(Note(line))
     wall_s = trainer.train(base, paths, settings, learned=data.fingerprints)
@@ -181,7 +180,8 @@ def _references(
     if (warning := shown_tests_warning(problems.problems)) is not None:
         listener(Note(warning))
 
-    by_id, data = {problem.id: problem for problem in problems.problems}, Encoded()
+    by_id = {problem.id: problem for problem in problems.problems}
+    data = Encoded(notes=[f"note: {line}" for line in problems.notes])
     references = passing_references(problems, tokenizer, JudgingSettings(), listener, cancel)
     for reference in references:
         problem = by_id[reference.sample.problem_id]
@@ -191,7 +191,7 @@ def _references(
             data.fingerprints.append(Fingerprint.of(problem))
 
     if too_long := len(references) - len(data.examples):
-        listener(Note(f"note: {too_long} of them do not fit into the model's context, and are left out"))
+        listener(Note(f"note: {pluralise(too_long, 'reference is', 'references are')} too long, and left out"))
     if not data.examples:
         raise UserError(f"{problems.name} has no reference solution that can be learned; see halo-forge data check")
     return data
@@ -207,7 +207,7 @@ def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
 def _refuse_other_uses(root: Path) -> None:
     """As a ``--model``, the folder has to mean the new model, and no other."""
     for name in _OTHER_USES:
-        if (root / name).exists():
+        if os.path.exists(root / name):
             raise StoreError(f"{root} holds something else ({name}); choose another --output")
 
 
@@ -217,7 +217,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     try:
         record = json.loads(paths.record.read_bytes())
         changes = differences(_comparable_identity(record["asked"]), _comparable_identity(requested))
-        if not changes and record.get("halo_forge") == __version__:  # earlier releases counted the steps differently
+        counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
+        if not changes and not counts_differently:
             trained = record["training"]
             steps = TrainSettings.from_json(requested["settings"]).total_steps(trained["examples"])
             changes = differences({"steps": trained["steps"]}, {"steps": steps})
@@ -227,8 +228,13 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
         shown = join_differences(changes, limit=6)
         raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
 
+    stages, base_stages = Checkpoint(paths.final_model).stages(), Checkpoint(Path(requested["base"])).stages()
+    if stages and base_stages and base_stages[-1] not in stages:
+        raise StoreError(f"{paths.root} was trained from an earlier version of {requested['model']}; {advice}")
+
 
 def _comparable_identity(identity: JSONObject) -> JSONObject:
     """The identity without what may differ for the same model, such as how it and the data file were typed."""
     data = {"data": None} if identity.get("data_sha256") else {}
-    return identity | data | {"model": None, "settings": identity["settings"] | {"steps": None, "micro_batch": None}}
+    model = {"model": None, "base": os.path.realpath(identity["base"])}
+    return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}
