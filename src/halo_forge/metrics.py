@@ -187,7 +187,10 @@ def mean_of(
     if not pairs or any(n < k for n, _ in pairs):
         return Estimate(None, None, None, problems, samples)
     values = {pair: metric(*pair, k) for pair in pairs}
-    mean = _exact_mean(pairs, values, k) if metric is pass_at_k else _float_mean(pairs, values)
+    if metric is pass_at_k and max(n for n, _ in pairs) <= _MAX_EXACT_SAMPLES:
+        mean = _exact_mean_pass_at_k(pairs, k)
+    else:
+        mean = min(1.0, math.fsum(times * values[pair] for pair, times in pairs.items()) / problems)
     max_size = problems * min(n for n, _ in pairs)
     if groups is not None:
         weighted_values = [(1, values[n, c]) for n, c in counts]
@@ -313,19 +316,12 @@ def _with_wilson_interval(rate: float, variance: float, problems: int, max_size:
     return Estimate(rate, low, high, problems, samples)
 
 
-def _exact_mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], float], k: int) -> float:
-    """Mean of pass@k, from exact fractions if no n is above `_MAX_EXACT_SAMPLES`, otherwise from the float `values`."""
-    problems = pairs.total()
-    if max(n for n, _ in pairs) > _MAX_EXACT_SAMPLES:
-        return _float_mean(pairs, values)
+def _exact_mean_pass_at_k(pairs: Counter[tuple[int, int]], k: int) -> float:
+    """Mean of pass@k, computed with exact fractions and rounded once."""
     misses: Counter[int] = Counter()  # by n, in units of 1 / C(n, k)
     for (n, c), times in pairs.items():
         misses[n] += times * math.comb(n - c, k)
-    return float(1 - sum(Fraction(missed, math.comb(n, k)) for n, missed in misses.items()) / problems)
-
-
-def _float_mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], float]) -> float:
-    return min(1.0, math.fsum(times * values[pair] for pair, times in pairs.items()) / pairs.total())
+    return float(1 - sum(Fraction(missed, math.comb(n, k)) for n, missed in misses.items()) / pairs.total())
 
 
 def _miss_probability(n: int, marked: int, k: int) -> float:
