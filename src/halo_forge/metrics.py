@@ -65,8 +65,6 @@ def pass_at_k(n: int, c: int, k: int) -> float:
     result is not 1: then logarithms are summed, and the result is accurate to a few units in the last place.
     """
     n, c, k = _check_defined(n, c, k)
-    if c == 0:
-        return 0.0
     if n - c < k:
         return 1.0
     # C(n-c, k) / C(n, k) is symmetric in c and k, so we use the cheaper form with the smaller one.
@@ -113,7 +111,7 @@ def g_pass_at_k(n: int, c: int, k: int, tau: float | Fraction) -> float:
         from scipy.stats import hypergeom
 
         return min(1.0, max(0.0, float(hypergeom.sf(min_passes - 1, n, c, k))))
-    pass_counts = range(max(min_passes, k - (n - c)), min(c, k) + 1)
+    pass_counts = range(min_passes, min(c, k) + 1)
     return sum(math.comb(c, j) * math.comb(n - c, k - j) for j in pass_counts) / math.comb(n, k)
 
 
