@@ -1,32 +1,6 @@
-"""Every exception that halo-forge raises on purpose.
+"""The exceptions that several packages raise on purpose, and helpers for their messages.
 
-::
-
-    HaloForgeError
-    ├── UserError              a mistake that the user can correct: one line, exit status 2
-    │   ├── ProblemFileError   a problem file is missing, empty or has an invalid line
-    │   ├── SampleFileError    the same for a file of samples
-    │   ├── ResultFileError    a result cannot be read, or results cannot be compared
-    │   ├── TooFewProblems     the set is too small for `decide`: exit status 4, as for any undecided comparison
-    │   ├── ModelError         the model does not exist, or no engine can run it
-    │   │   ├── TemplateRefused  its chat template raised an error
-    │   │   ├── NoToolCalls    its server or template does not support tools
-    │   │   └── EngineUnfit    this engine cannot run the model correctly, a different one may
-    │   ├── ToolchainError     a compiler or interpreter that a run needs is missing
-    │   ├── SandboxError       no suitable sandbox works on this machine
-    │   └── StoreError         the output cannot be written, or belongs to a different run
-    │       └── JudgedDifferently  the stored samples can be kept, but have to be judged again
-    ├── TrainingError          training was refused or failed: exit status 3
-    ├── PhaseFailed            a phase of training did not get all its samples: exit status 3
-    ├── SuiteFailed            no run of a suite has a result: exit status 3
-    ├── RunKilled              the process of a run ended without a result: exit status 3
-    ├── ChildHung              a child process hung; the caller wraps this in an error that names the child
-    ├── EngineError            a model engine failed during generation: exit status 3
-    ├── ClusterLost            the connection to a Ray cluster has ended: exit status 3
-    ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
-    │   ├── HostLost           the process or machine with an episode's workspace has ended
-    │   └── Shortage           the machine ran out of disk space, memory, processes or open files
-    └── Cancelled              the user stopped the run: exit status 130
+`halo_forge.cli.app.run` turns each into an exit status: 2 for a `UserError`, 130 for `Cancelled`, and 3 for the others.
 
 The message of a `UserError` is one line. It says what is wrong, where, and what to type instead. File contents and
 paths may hold control characters, lone surrogates or a megabyte of text, so pass them through `quote`, whose result
@@ -54,7 +28,7 @@ class UserError(HaloForgeError):
 
 
 class ProblemFileError(UserError):
-    """A problem set cannot be used as it is."""
+    """A problem set cannot be used as it is: its file is missing, empty or has an invalid line, for example."""
 
 
 class SampleFileError(UserError):
@@ -62,11 +36,14 @@ class SampleFileError(UserError):
 
 
 class ResultFileError(UserError):
-    """A result cannot be used as it is."""
+    """A result cannot be read, or results cannot be compared."""
 
 
 class TooFewProblems(UserError):
-    """A decision between two models is impossible with so few problems, whatever the models answer."""
+    """A decision between two models is impossible with so few problems, whatever the models answer.
+
+    The exit status is 4, as for any undecided comparison.
+    """
 
 
 class ModelError(UserError):
@@ -130,7 +107,7 @@ class ClusterLost(HaloForgeError):
 
 
 class JudgeError(HaloForgeError):
-    """Judging failed for a reason that is not the sample's fault."""
+    """Judging failed for a reason that is not the sample's fault. The sample gets `Outcome.JUDGE_ERROR`."""
 
 
 class HostLost(JudgeError):
@@ -138,7 +115,10 @@ class HostLost(JudgeError):
 
 
 class Shortage(JudgeError):
-    """The machine ran out of a resource while a command was within its own limits, so the result is meaningless."""
+    """The machine ran out of disk space, memory, processes or open files, so a command's result is meaningless.
+
+    The command itself was within its limits.
+    """
 
 
 class Cancelled(HaloForgeError):
