@@ -37,32 +37,27 @@ def hub_errors(what: str, error: type[UserError], instead: str) -> Iterator[None
 
 
 def _explanation(what: str, exc: Exception, instead: str) -> str:
+    from huggingface_hub import errors
     from huggingface_hub.constants import HF_HUB_CACHE
-    from huggingface_hub.errors import (
-        GatedRepoError,
-        HfHubHTTPError,
-        HFValidationError,
-        LocalEntryNotFoundError,
-        RepositoryNotFoundError,
-        RevisionNotFoundError,
-    )
 
     # After most errors the client tries its cache. If that fails too, the original error is the cause.
-    cause = exc.__cause__ if isinstance(exc, LocalEntryNotFoundError) and exc.__cause__ else exc
-    if isinstance(cause, GatedRepoError):
-        return f"{what} requires you to accept its licence; do so on its page, then: hf auth login"
-    if isinstance(cause, RepositoryNotFoundError | HFValidationError):
-        return f"the hub has no {what} (or you have no access); check its name, or: hf auth login"
-    if isinstance(cause, RevisionNotFoundError):
-        return f"the hub has no such revision of {what}; name a commit, a branch or a tag"
-    if isinstance(cause, HfHubHTTPError):
-        status = cause.response.status_code
-        if status in (401, 403):
+    is_cache_miss = isinstance(exc, errors.LocalEntryNotFoundError)
+    cause = exc.__cause__ if is_cache_miss and exc.__cause__ else exc
+    match cause:
+        case errors.GatedRepoError():
+            return f"{what} requires you to accept its licence; do so on its page, then: hf auth login"
+        case errors.RepositoryNotFoundError() | errors.HFValidationError():
+            return f"the hub has no {what} (or you have no access); check its name, or: hf auth login"
+        case errors.RevisionNotFoundError():
+            return f"the hub has no such revision of {what}; name a commit, a branch or a tag"
+        case errors.HfHubHTTPError(response=response) if response.status_code in (401, 403):
             return f"the hub refuses your token for {what}; correct HF_TOKEN, or: hf auth login"
-        return f"the hub answers with HTTP {status} for {what}; try again later, or {instead}"
+        case errors.HfHubHTTPError(response=response):
+            return f"the hub answers with HTTP {response.status_code} for {what}; try again later, or {instead}"
+
     if getattr(cause, "errno", None) in _DISK_FULL_ERRNOS or "No space left" in str(cause):
         return f"the disk is too full for {what}; make room in {HF_HUB_CACHE}, or set HF_HUB_CACHE"
-    if isinstance(exc, LocalEntryNotFoundError) or type(exc).__name__ in _CONNECTION_ERROR_NAMES:
+    if is_cache_miss or type(exc).__name__ in _CONNECTION_ERROR_NAMES:
         return f"{what} is not in the local cache and the hub cannot be reached ({first_line(cause)}); {instead}"
     if isinstance(exc, OSError) and exc.errno is not None:  # a disk error; the client's own have no errno
         return f"{what} cannot be stored: {exc.strerror}; make room, or set HF_HOME"
