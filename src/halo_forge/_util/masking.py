@@ -8,20 +8,19 @@ from __future__ import annotations
 import html
 import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 
 _NAMED_LIKE_A_SECRET = re.compile(r"KEY|SECRET|TOKEN|PASS|CREDENTIAL", re.IGNORECASE)
 # Masking a value such as "1" or "test" would make all output unreadable.
 _MIN_LENGTH, _MIN_LENGTH_IF_SECRET_NAME = 8, 4
 
 
-def find_secrets(variables: Mapping[str, str], public_files: Iterable[bytes]) -> dict[str, str]:
+def find_secrets(variables: Mapping[str, str], public_files: Collection[bytes]) -> dict[str, str]:
     """The variables whose values may be secret: they are not very short, and appear in no public file."""
-    files = list(public_files)
 
     def is_secret(name: str, value: str) -> bool:
         min_length = _MIN_LENGTH_IF_SECRET_NAME if _NAMED_LIKE_A_SECRET.search(name) else _MIN_LENGTH
-        return len(value) >= min_length and not any(_encoded(value) in content for content in files)
+        return len(value) >= min_length and not any(_encoded(value) in content for content in public_files)
 
     return {name: value for name, value in variables.items() if is_secret(name, value)}
 
