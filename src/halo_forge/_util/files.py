@@ -94,7 +94,7 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
         raise source.invalid(_missing_file_message(path, names, wanted)) from None
     except IsADirectoryError:
         files = _data_files(path)
-        advice = f"name a file in it, such as {quote_path(files[0])}" if files else "name a JSONL file"
+        advice = f"name a file in it, such as {quote_path(files[0])}" if files else f"name {wanted}"
         raise source.invalid(f"a directory; {advice}") from None
     except OSError as error:
         raise source.invalid(f"cannot be opened: {error.strerror}; check its name and its permissions") from None

@@ -393,7 +393,7 @@ def test_what_is_not_there(file: Callable[..., str]) -> None:
         ("anwsers.jsonl", "no such file; did you mean answers.jsonl?"),
         ("data/answers.jsonl", "no such file; name a JSONL file, or a data set of the hub"),
         ("data/answers.jsonl.gz", "no such file; name a JSONL file, or a data set of the hub"),
-        ("data", "a directory; name a JSONL file"),
+        ("data", "a directory; name a JSONL file, or a data set of the hub"),
     ):
         with pytest.raises(SampleFileError) as caught:
             read(name)
