@@ -65,8 +65,6 @@ def pass_at_k(n: int, c: int, k: int) -> float:
     result is not 1: then logarithms are summed, and the result is accurate to a few units in the last place.
     """
     n, c, k = _check_defined(n, c, k)
-    if c == 0:
-        return 0.0
     if n - c < k:
         return 1.0
     # C(n-c, k) / C(n, k) is symmetric in c and k, so we use the cheaper form with the smaller one.
@@ -113,7 +111,7 @@ def g_pass_at_k(n: int, c: int, k: int, tau: float | Fraction) -> float:
         from scipy.stats import hypergeom
 
         return min(1.0, max(0.0, float(hypergeom.sf(min_passes - 1, n, c, k))))
-    pass_counts = range(max(min_passes, k - (n - c)), min(c, k) + 1)
+    pass_counts = range(min_passes, min(c, k) + 1)
     return sum(math.comb(c, j) * math.comb(n - c, k - j) for j in pass_counts) / math.comb(n, k)
 
 
@@ -187,7 +185,10 @@ def mean_of(
     if not pairs or any(n < k for n, _ in pairs):
         return Estimate(None, None, None, problems, samples)
     values = {pair: metric(*pair, k) for pair in pairs}
-    mean = _exact_mean(pairs, values, k) if metric is pass_at_k else _float_mean(pairs, values)
+    if metric is pass_at_k and max(n for n, _ in pairs) <= _MAX_EXACT_SAMPLES:
+        mean = _exact_mean_pass_at_k(pairs, k)
+    else:
+        mean = min(1.0, math.fsum(times * values[pair] for pair, times in pairs.items()) / problems)
     max_size = problems * min(n for n, _ in pairs)
     if groups is not None:
         weighted_values = [(1, values[n, c]) for n, c in counts]
@@ -313,19 +314,12 @@ def _with_wilson_interval(rate: float, variance: float, problems: int, max_size:
     return Estimate(rate, low, high, problems, samples)
 
 
-def _exact_mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], float], k: int) -> float:
-    """Mean of pass@k, from exact fractions if no n is above `_MAX_EXACT_SAMPLES`, otherwise from the float `values`."""
-    problems = pairs.total()
-    if max(n for n, _ in pairs) > _MAX_EXACT_SAMPLES:
-        return _float_mean(pairs, values)
+def _exact_mean_pass_at_k(pairs: Counter[tuple[int, int]], k: int) -> float:
+    """Mean of pass@k, computed with exact fractions and rounded once."""
     misses: Counter[int] = Counter()  # by n, in units of 1 / C(n, k)
     for (n, c), times in pairs.items():
         misses[n] += times * math.comb(n - c, k)
-    return float(1 - sum(Fraction(missed, math.comb(n, k)) for n, missed in misses.items()) / problems)
-
-
-def _float_mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], float]) -> float:
-    return min(1.0, math.fsum(times * values[pair] for pair, times in pairs.items()) / pairs.total())
+    return float(1 - sum(Fraction(missed, math.comb(n, k)) for n, missed in misses.items()) / pairs.total())
 
 
 def _miss_probability(n: int, marked: int, k: int) -> float:
