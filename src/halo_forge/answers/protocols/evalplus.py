@@ -38,7 +38,7 @@ def _program(problem: Problem, sample: Sample) -> str:
     text = sample.text.replace("\t", "    ")
     if sample.form is SampleForm.COMPLETION:
         text = f"{_prompt(problem).strip()}\n{text}"
-    return sanitize(text, problem.entry_point)
+    return sanitize(text, str(problem.entry_point))  # `_covers` requires one
 
 
 _PROTOCOL = HarnessProtocol(

@@ -28,7 +28,7 @@ MAX_CHARACTERS = 100_000
 warnings.filterwarnings("ignore", category=SyntaxWarning, module=f"^{_PARSED_FILENAME}$")
 
 
-def sanitize(text: str, entry_point: str | None) -> str:
+def sanitize(text: str, entry_point: str) -> str:
     """The program in an answer, reduced to what `entry_point` needs."""
     text = _ANSI_ESCAPE.sub("", text[:MAX_CHARACTERS])
     code = _longest_program(text.split("\n")[:MAX_LINES])
@@ -65,25 +65,25 @@ def _first_error_line(code: str) -> int | None:
     return None
 
 
-def _keep_needed_definitions(code: str, entry_point: str | None) -> str:
+def _keep_needed_definitions(code: str, entry_point: str) -> str:
     """The imports of a program, and the definitions that `entry_point` uses directly or indirectly."""
     try:
         body = ast.parse(code, _PARSED_FILENAME).body
     except (SyntaxError, ValueError, MemoryError, RecursionError):
         return ""
     imports = [node for node in body if _is_import(node)]
-    definitions: dict[str | None, ast.stmt] = {}
+    definitions: dict[str, ast.stmt] = {}
     for node in body:
-        if _is_definition(node):
-            definitions.setdefault(_name(node), node)
-    needed: set[str | None] = {entry_point}
+        if (name := _defined_name(node)) is not None:
+            definitions.setdefault(name, node)
+    needed: set[str] = set()
     to_visit = [entry_point]
     while to_visit:
-        if (definition := definitions.get(to_visit.pop())) is not None:
-            new = set(_identifiers(definition)) - needed
-            needed |= new
-            to_visit += new
-    kept = (node for name, node in definitions.items() if entry_point is None or name in needed)
+        name = to_visit.pop()
+        if name in definitions and name not in needed:
+            needed.add(name)
+            to_visit += _identifiers(definitions[name])
+    kept = (node for name, node in definitions.items() if name in needed)
     return "\n".join(ast.get_source_segment(code, node) or "" for node in (*imports, *kept))
 
 
@@ -91,19 +91,13 @@ def _is_import(node: ast.stmt) -> bool:
     return isinstance(node, ast.Import) or (isinstance(node, ast.ImportFrom) and node.module != "__future__")
 
 
-def _is_definition(node: ast.stmt) -> bool:
+def _defined_name(node: ast.stmt) -> str | None:
+    """The name that a statement defines for EvalPlus, if any: for assignments, the first plain name on either side."""
     match node:
-        case ast.FunctionDef(decorator_list=[]) | ast.AsyncFunctionDef(decorator_list=[]):
-            return any(isinstance(inner, ast.Return) for inner in ast.walk(node))
-        case ast.ClassDef(decorator_list=[]) | ast.Assign() | ast.AnnAssign():
-            return True
-    return False
-
-
-def _name(node: ast.stmt) -> str | None:
-    """The name that EvalPlus gives a definition: for assignments, the first plain name on either side."""
-    match node:
-        case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
+        case ast.FunctionDef(name=name, decorator_list=[]) | ast.AsyncFunctionDef(name=name, decorator_list=[]):
+            if any(isinstance(inner, ast.Return) for inner in ast.walk(node)):
+                return name
+        case ast.ClassDef(name=name, decorator_list=[]):
             return name
         case ast.Assign(targets=[ast.Name(id=name), *_]) | ast.AnnAssign(target=ast.Name(id=name)):
             return name
