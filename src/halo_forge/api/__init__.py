@@ -12,20 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Literal, overload
 
-from halo_forge.api.signatures import (
-    Contender,
-    Exported,
-    PathLike,
-    Prompts,
-    like_decide,
-    like_export,
-    like_from_repo,
-    like_full,
-    like_raft,
-    like_run,
-    like_score,
-    like_sft,
-)
+from halo_forge.api import signatures
+from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.errors import HaloForgeError, UserError, options_to_keywords
 from halo_forge.models.function import ModelFunction
@@ -51,7 +39,7 @@ if TYPE_CHECKING:
 _RESUME_HINT = "make the same call"
 
 
-@like_run(RunSettings)
+@signatures.like_run(RunSettings)
 def run(
     model: PathLike | ModelFunction, prompts: Prompts, *, dry_run: bool = False, **settings: Any
 ) -> Result | DryRun:
@@ -85,7 +73,7 @@ def run(
     return _execute_run(resume_hint, model=model, prompts=prompts, **settings)
 
 
-@like_score(ScoreSettings)
+@signatures.like_score(ScoreSettings)
 def score(samples: PathLike, prompts: Prompts, **settings: Any) -> Result:
     """Judge the samples in a file or folder, and write the result.
 
@@ -143,7 +131,7 @@ def compare(
         )
 
 
-@like_decide(DecideSettings)
+@signatures.like_decide(DecideSettings)
 def decide(
     baseline: Contender, candidate: Contender, prompts: Prompts, *, dry_run: bool = False, **settings: Any
 ) -> Decision | DryRun:
@@ -212,7 +200,7 @@ def suite(
         return function(loaded_suite, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
 
 
-@like_full(FullSettings)
+@signatures.like_full(FullSettings)
 def full(
     model: PathLike, prompts: PathLike = "demo", *, dry_run: bool = False, **settings: Any
 ) -> TrainingResult | DryRun:
@@ -231,7 +219,7 @@ def full(
     return result
 
 
-@like_raft(RaftSettings)
+@signatures.like_raft(RaftSettings)
 def train_raft(model: PathLike, prompts: PathLike, **settings: Any) -> TrainingResult:
     """Train a model on its own correct samples, as ``halo-forge raft train`` does.
 
@@ -242,7 +230,7 @@ def train_raft(model: PathLike, prompts: PathLike, **settings: Any) -> TrainingR
     return result
 
 
-@like_sft(SftSettings)
+@signatures.like_sft(SftSettings)
 def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResult:
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
     fields = {"model": model, "data": data, **settings}
@@ -250,7 +238,7 @@ def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResul
     return result
 
 
-@like_from_repo(FromRepoSettings)
+@signatures.like_from_repo(FromRepoSettings)
 def problems_from_repo(repository: PathLike, **settings: Any) -> RepositorySet:
     """Make a problem set from a repository's commits or Python functions, as ``halo-forge data from-repo`` does.
 
@@ -264,7 +252,7 @@ def problems_from_repo(repository: PathLike, **settings: Any) -> RepositorySet:
     return problem_set
 
 
-@like_export(ExportSettings)
+@signatures.like_export(ExportSettings)
 def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport:
     """Write verified answers, or problems, as a file for a trainer, as ``halo-forge data export`` does.
 
