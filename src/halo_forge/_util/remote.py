@@ -19,6 +19,7 @@ from abc import ABC, abstractmethod
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
+from operator import methodcaller
 from pkgutil import resolve_name
 from typing import Any
 from weakref import WeakValueDictionary
@@ -171,7 +172,7 @@ class RemoteObject(ChildConnection):
         future: Future[Any] = Future()
         future.set_running_or_notify_cancel()
         number = next(self._call_numbers)
-        message = pickle.dumps((in_order_with, number, method, arguments))
+        message = pickle.dumps((in_order_with, number, methodcaller(method, *arguments)))
         with self._lock:
             if self.is_alive:
                 self._pending[number] = future
@@ -183,7 +184,7 @@ class RemoteObject(ChildConnection):
     def notify(self, method: str, *arguments: object) -> None:
         """Call a method without waiting for it. This takes no lock, so it is safe in a finalizer."""
         in_order_with = number = None  # the child does not reply to a call without a number
-        self._outgoing.put(pickle.dumps((in_order_with, number, method, arguments)))
+        self._outgoing.put(pickle.dumps((in_order_with, number, methodcaller(method, *arguments))))
 
     def _exit_error(self) -> HaloForgeError:
         if self._error is not None:
@@ -231,19 +232,12 @@ class _Parent(ParentConnection):
     def emit(self, record: logging.LogRecord) -> None:
         self.send((None, self.format(record), None))
 
-    def answer(
-        self,
-        target: object,
-        previous_call: Future[None] | None,
-        number: int | None,
-        method: str,
-        arguments: tuple[object, ...],
-    ) -> None:
-        if previous_call is not None:
-            wait([previous_call])
+    def answer(self, target: object, number: int | None, call: methodcaller, after: Future[None] | None) -> None:
+        if after is not None:
+            wait([after])
         value, error = None, None
         try:
-            value = getattr(target, method)(*arguments)
+            value = call(target)
         except BaseException as raised:  # the caller is waiting, so always reply
             error = to_picklable_error(raised)
         if number is not None:
@@ -268,8 +262,8 @@ def _serve(descriptor: int, factory: str) -> None:
         arguments = pickle.loads(parent.connection.recv())
         with resolve_name(factory)(*arguments) as target, suppress(EOFError, OSError):
             while (message := parent.connection.recv()) is not None:
-                order_key, *call = pickle.loads(message)
-                call_future = threads.submit(parent.answer, target, last_calls.get(order_key), *call)
+                order_key, number, call = pickle.loads(message)
+                call_future = threads.submit(parent.answer, target, number, call, after=last_calls.get(order_key))
                 if order_key is not None:
                     last_calls[order_key] = call_future
     except Exception as error:
