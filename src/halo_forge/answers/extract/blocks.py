@@ -78,9 +78,9 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
     outside: list[str] = []
     position = i = 0  # the offset of the text that is not read yet, and the index of the next fence
     outer_fence = ""  # the long fence around an answer that is shown as markdown, with fences of its own
-    code_start = _first_code_line(text, language)
-    if code_start is not None and (not fences or code_start < fences[0].start()):  # code comes before any fence
-        end = _end_of_block(text, fences, 0, code_start, language, mark="")
+    code_line = _first_code_line(text, language)
+    if code_line and (not fences or code_line.start() < fences[0].start()):  # code comes before any fence
+        end = _end_of_block(text, fences, 0, code_line.start(), language, mark="")
         if end is None:
             return unfenced_blocks(text, language), ""
         i, position = end, fences[end].start()
@@ -322,24 +322,20 @@ def _is_only_text(fence: Fence, margin: int) -> bool:
     return has_words or _indent(fence) >= margin + _CODE_INDENT
 
 
-def _first_code_line(text: str, language: Language) -> int | None:
-    """Where raw code starts; None if there is none. The first line needs less evidence than the others."""
+def _first_code_line(text: str, language: Language) -> re.Match[str] | None:
+    """The first line of raw code; None if there is none. The first line needs less evidence than the others."""
     syntax = language.info.syntax
-    code = LIKELY_CODE[syntax].match(text, first_line_start(text)) or CERTAIN_CODE[syntax].search(text)
-    return code.start() if code else None
+    return LIKELY_CODE[syntax].match(text, first_line_start(text)) or CERTAIN_CODE[syntax].search(text)
 
 
 def _code_start(text: str, language: Language) -> int | None:
     """The offset at which unfenced code starts, after any leading prose; None if there is no code."""
     syntax = language.info.syntax
-    code_start = _first_code_line(text, language)
-    if code_start is None:
-        likely = LIKELY_CODE[syntax].search(text)
-        if likely is None:
-            return None
-        code_start = likely.start()
+    code_line = _first_code_line(text, language) or LIKELY_CODE[syntax].search(text)
+    if code_line is None:
+        return None
     block_start = 0
-    for prose in PROSE[syntax].finditer(text, 0, code_start):
+    for prose in PROSE[syntax].finditer(text, 0, code_line.start()):
         if open_literal(text, block_start, prose.start(), language):
             break
         block_start = prose.end()
