@@ -120,17 +120,19 @@ def find_fences(text: str) -> list[Fence]:
 def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> BlockExtent:
     """The extent of the block that fence ``i - 1`` opens. Without a language, the block is a document or data."""
     end = _closing_fence(text, fences, i, language)
-    if language is not None and _closes_after_code(text, fences, i, end, language):  # return x```
+    if end is not None and not _has_known_tag(fences[end]):  # closed on a line of its own
+        return BlockExtent(end=fences[end].start(), after=fences[end].end(), next_fence=end + 1)
+    if language is not None and i < len(fences) and _closes_after_code(fences[i - 1], fences[i], language):
         return BlockExtent(end=fences[i].start("mark"), after=fences[i].end(), next_fence=i + 1)
-    if end is None:  # the block takes the rest of the text
-        start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
-        body = text[start:].rstrip()
-        closed = body.endswith((mark[:3], "\n``"))  # at the end of a line of code, or too short
-        content_end = start + len(body.rstrip(mark[0])) if closed else len(text)
-        return BlockExtent(end=content_end, after=len(text), next_fence=len(fences), closed=closed)
-    if _has_known_tag(fences[end]):  # it opens the next block
+    if end is not None:  # that fence has a tag, so it opens the next block
         return BlockExtent(end=fences[end].start(), after=fences[end].start(), next_fence=end)
-    return BlockExtent(end=fences[end].start(), after=fences[end].end(), next_fence=end + 1)
+
+    # The block takes the rest of the text.
+    start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
+    body = text[start:].rstrip()
+    closed = body.endswith((mark[:3], "\n``"))  # at the end of a line of code, or too short
+    content_end = start + len(body.rstrip(mark[0])) if closed else len(text)
+    return BlockExtent(end=content_end, after=len(text), next_fence=len(fences), closed=closed)
 
 
 def labels(text: str) -> list[Language]:
@@ -263,15 +265,11 @@ def _opens_nested_block(fences: list[Fence], k: int) -> bool:
     return text.endswith(("\n\n", ":\n"), 0, start) and text[end + 1] != "\n"
 
 
-def _closes_after_code(text: str, fences: list[Fence], i: int, end: int | None, language: Language) -> bool:
-    """Whether fence `i` closes its block at the end of a line of code. `end` is the result of `_closing_fence`."""
-    is_closed_on_own_line = end is not None and not _has_known_tag(fences[end])
-    if i >= len(fences) or i == end or is_closed_on_own_line:
+def _closes_after_code(opening: Fence, fence: Fence, language: Language) -> bool:
+    """Whether `fence` closes the block of `opening` at the end of a line of code, such as after ``return x``."""
+    if fence["mark"] != opening["mark"] or fence["info"].strip() or not fence["prefix"].strip():
         return False
-    fence = fences[i]
-    if fence["mark"] != fences[i - 1]["mark"] or fence["info"].strip() or not fence["prefix"].strip():
-        return False
-    return literal_at(text, fences[i - 1].end(), fence.start("mark"), language) is None
+    return literal_at(fence.string, opening.end(), fence.start("mark"), language) is None
 
 
 def _end_of_block(text: str, fences: list[Fence], i: int, start: int, language: Language, mark: str) -> int | None:
