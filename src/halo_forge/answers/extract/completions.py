@@ -4,8 +4,6 @@ A base model does not stop after its function. It closes a code fence, explains,
 exercise, and no list of stop sequences covers all of that. So a Python completion ends with its function. Of what
 follows, only the definitions that the function or the tests need are kept. `halo_forge.verifiers.joining` does the same
 for the other languages.
-
-Limits: like the rest of the package, this uses patterns and no parser.
 """
 
 from __future__ import annotations
