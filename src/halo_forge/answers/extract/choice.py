@@ -1,8 +1,6 @@
 """Chooses the block of an answer that is the program: the last complete one, regardless of the prose around it.
 
-A complete block defines a function that is tested, or is a whole program that reads its input and prints. These do not
-count: usage examples, tests, generators of input, pseudo-code, interactive sessions, output, shell commands, diffs,
-excerpts of earlier blocks, and code with omitted parts.
+docs/reference/verdicts.md says which blocks are complete. An excerpt of an earlier block is not.
 """
 
 from __future__ import annotations
