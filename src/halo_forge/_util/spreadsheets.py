@@ -57,6 +57,7 @@ class _Formula(str):
 
 class _Header(NamedTuple):
     position: int  # among the rows, from 0
+    cells: Cells
     matches: int  # how many of `Source.columns` it names
 
 
@@ -75,9 +76,8 @@ def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
 
     def header_score(delimiter: str) -> tuple[int, int]:
         """How well a delimiter fits: the number of expected column names, and then the number of columns."""
-        rows = _parse_rows(head, delimiter)
-        position, matches = _find_header(rows, source)
-        return matches, len(rows[position]) if rows else 0
+        header = _find_header(_parse_rows(head, delimiter), source)
+        return header.matches, len(header.cells)
 
     separator_line = _SEPARATOR_LINE.fullmatch(head[0]) if head else None
     if separator_line:
@@ -85,8 +85,8 @@ def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
     else:
         delimiter = max(_DELIMITERS, key=header_score)
     first_rows = _parse_rows(head, delimiter)
-    header, *body = first_rows[_find_header(first_rows, source).position :] or [[]]  # an empty file has no header
-    first_row = body[0] if body else []
+    position, header, _ = _find_header(first_rows, source)
+    first_row = first_rows[position + 1] if position + 1 < len(first_rows) else []
     is_spaced = _has_space_after_separators(header, minimum=1) or _has_space_after_separators(first_row, minimum=2)
     reader = csv.reader(itertools.chain(head, lines), delimiter=delimiter, skipinitialspace=is_spaced, strict=True)
     try:
@@ -194,17 +194,16 @@ def _normalized(name: str) -> str:
 def _find_header(rows: Sequence[Cells], source: Source) -> _Header:
     """The first row with the most expected column names. If no row has one, the first row that is not empty."""
     expected_names = set(map(_normalized, source.columns))
-    scores = [
-        (len(expected_names.intersection(map(_normalized, cells))), any(cells)) for cells in rows[: MAX_TITLE_ROWS + 1]
+    candidates = [
+        _Header(position, cells, matches=len(expected_names.intersection(map(_normalized, cells))))
+        for position, cells in enumerate(rows[: MAX_TITLE_ROWS + 1])
     ]
-    best = max(scores, default=None)
-    return _Header(position=0, matches=0) if best is None else _Header(position=scores.index(best), matches=best[0])
+    return max(candidates, key=lambda row: (row.matches, any(row.cells)), default=_Header(0, cells=[], matches=0))
 
 
 def _rows_to_records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> Iterator[Record]:
     head = list(itertools.islice(rows, MAX_TITLE_ROWS + 1))
-    position = _find_header(head, source).position
-    header = head[position] if head else []
+    position, header, _ = _find_header(head, source)
     keys = {_normalized(key): key for key in sorted(source.columns)}  # so that "Task ID" becomes task_id
     names = [name if name in source.columns else keys.get(_normalized(name), name) for name in map(str.strip, header)]
     for number, cells in enumerate(itertools.chain(head[position + 1 :], rows), position + 2):
