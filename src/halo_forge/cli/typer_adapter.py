@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import re
 from collections import UserDict
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from pkgutil import resolve_name
 from typing import Any, ClassVar, NamedTuple, dataclass_transform, get_type_hints
@@ -114,21 +114,6 @@ def _build_command(name: str, command: Command) -> Any:
     return typer.main.get_command(app)
 
 
-def _sections(options: type[Options]) -> dict[str, list[str]]:
-    """The names of a command's options by heading: the common ones, its own, and then those of each group."""
-    headings: dict[str, str] = {}  # by option name
-    for group in reversed(options.__mro__):  # a command may redefine an option, which stays in its group
-        for name in inspect.get_annotations(group):
-            headings.setdefault(name, getattr(group, "HEADING", ""))
-    sections = {_COMMON_HEADING: list(options.COMMON)}
-    for group in options.__mro__:  # fixes the order of the headings
-        sections.setdefault(getattr(group, "HEADING", ""), [])
-    for name in inspect.signature(options).parameters:
-        if name not in options.COMMON:
-            sections[headings[name]].append(name)
-    return sections
-
-
 def _format_options(options: type[Options], parameters: list[Any], context: Any, formatter: Any) -> None:
     arguments: list[tuple[str, str]] = []
     records: dict[str, tuple[str, str]] = {}  # the usage and the help text, by option name
@@ -141,13 +126,20 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
             arguments.append((usage, text))
         else:
             records[parameter.name] = (usage, text)
-    tables = {"Arguments": arguments}
-    for heading, names in _sections(options).items():
-        tables[heading] = [records.pop(name) for name in names if name in records]
+
+    def take(names: Iterable[str]) -> list[tuple[str, str]]:
+        return [records.pop(name) for name in names if name in records]
+
+    groups = [group for group in options.__mro__ if issubclass(group, Options)]
+    tables = {"Arguments": arguments, _COMMON_HEADING: take(options.COMMON)}
+    tables |= {group.HEADING: [] for group in groups}  # fixes the order of the headings
+    for group in reversed(groups):  # a command may redefine an option, which stays in its group
+        tables[group.HEADING] += take(inspect.get_annotations(group))
     if options.COMMON:
         tables[_COMMON_HEADING] += [("-h", "Show the common options."), ("--help", "Show all options.")]
     else:
         tables[options.HEADING] += records.values()  # -h, --help
+
     shown_headings = ("Arguments", _COMMON_HEADING) if context.meta.get(_BRIEF_HELP_KEY) else tuple(tables)
     for heading, rows in tables.items():
         if rows and heading in shown_headings:
