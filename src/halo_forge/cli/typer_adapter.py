@@ -107,7 +107,6 @@ def _build_command(name: str, command: Command) -> Any:
         for parameter in inspect.signature(options).parameters.values()
         if parameter.name not in options.LEFT_OUT
     ]
-    callback.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     callback.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
     app.command(name, help=options.__doc__, cls=CommandWithHeadings)(callback)
