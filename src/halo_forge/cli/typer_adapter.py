@@ -34,6 +34,7 @@ class Options:
     Attributes:
         HEADING: a group's title in the help.
         COMMON: the options that ``--help`` shows first. ``-h`` shows only these, if there are any.
+            For a command that inherits groups, the default is the options that its own class declares.
         LEFT_OUT: the inherited options that the command does not accept, each with the reason.
     """
 
@@ -43,6 +44,8 @@ class Options:
 
     def __init_subclass__(cls) -> None:
         dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # skip eq and repr: they slow the start-up
+        if not cls.COMMON and Options not in cls.__bases__:
+            cls.COMMON = tuple(inspect.get_annotations(cls))
 
 
 def given_options(options: Options, names: Container[str]) -> dict[str, Any]:

@@ -83,10 +83,6 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
     settled. 2 a mistake in the command or its files, 3 samples are missing, 130 stopped.
     """
 
-    COMMON = (
-        *("quantization", "output", "check", "margin", "max_samples", "html"),
-        *("gguf", "imatrix", "llama_cpp", "fresh", "as_json"),
-    )
     LEFT_OUT: ClassVar = {
         "prompts": "the problem set is the value of --check",
         "shard": "each interim analysis needs all samples so far",

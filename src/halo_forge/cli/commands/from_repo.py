@@ -21,21 +21,6 @@ class FromRepoOptions(JudgingOptions):
     Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the command or its files, 130 stopped.
     """
 
-    COMMON = (
-        "commits",
-        "output",
-        "limit",
-        "since",
-        "python",
-        "test",
-        "tests",
-        "env",
-        "keep_file",
-        "describe",
-        "show_tests",
-        "fill_in",
-        "fresh",
-    )
     LEFT_OUT: ClassVar = {
         **dict.fromkeys(options.VERDICT_OPTIONS, "a repository's own tests judge its problems"),
         "time_limit": "each problem gets a limit from the time that its original takes",
@@ -45,6 +30,20 @@ class FromRepoOptions(JudgingOptions):
     }
 
     repository: Annotated[str, options.path_argument(metavar="PATH", help="The directory in which you run the tests.")]
+    commits: Annotated[
+        bool,
+        typer.Option("--commits", help="Make tasks from commits; the default if there is no Python function to use."),
+    ] = False
+    output: Annotated[str, options.output_option("DIR", "A new directory for the set.")]
+    limit: Annotated[
+        int | None,
+        typer.Option(
+            help="Stop at this many problems, from the newest commits or across all files.", show_default="all"
+        ),
+    ] = None
+    since: Annotated[
+        str | None, typer.Option(metavar="DATE", help="Only commits or functions from this day or month on.")
+    ] = None
     python: Annotated[
         str | None,
         options.path_option(
@@ -53,25 +52,11 @@ class FromRepoOptions(JudgingOptions):
             help="A Python environment in which the tests pass; by default PATH/.venv, the active one, or a tool's.",
         ),
     ] = None
-    commits: Annotated[
-        bool,
-        typer.Option("--commits", help="Make tasks from commits; the default if there is no Python function to use."),
-    ] = False
     test: Annotated[
         str | None,
         typer.Option(
             metavar="COMMAND",
             help="Run the tests with this command, which may write a report to $REPORT; implies --commits.",
-        ),
-    ] = None
-    output: Annotated[str, options.output_option("DIR", "A new directory for the set.")]
-    since: Annotated[
-        str | None, typer.Option(metavar="DATE", help="Only commits or functions from this day or month on.")
-    ] = None
-    limit: Annotated[
-        int | None,
-        typer.Option(
-            help="Stop at this many problems, from the newest commits or across all files.", show_default="all"
         ),
     ] = None
     tests: Annotated[
