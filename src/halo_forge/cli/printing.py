@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
+from halo_forge.cli.commands.benchmark import OutputFormat
 from halo_forge.cli.terminal import err, note, out, print_document, program, suggest
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
@@ -111,14 +112,14 @@ def _greedy_command(earlier: Result, later: Result) -> str:
     return f"{program()} {shlex.join(words)}"
 
 
-def as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
+def as_text(comparison: Comparison | Leaderboard, output_format: OutputFormat) -> str:
     """The comparison as ``json``, ``csv``, ``markdown`` or ``latex``."""
     if output_format == "json":
         return encode_document(to_json(comparison)).decode()
     return without_home(_TEXT_FORMATS[output_format](comparison))
 
 
-def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:
+def print_comparison(comparison: Comparison | Leaderboard, output_format: OutputFormat) -> None:
     """Print to standard output, as a table or in another format."""
     console = out()
     if output_format == "table":

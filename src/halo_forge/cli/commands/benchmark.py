@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import field
-from enum import StrEnum
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Literal
 
 import typer
 
 from halo_forge.cli import options
 from halo_forge.cli.options import AllGroups, JudgingOptions, OutputOptions, ProblemOptions
 from halo_forge.cli.typer_adapter import Options
+
+OutputFormat = Literal["table", "json", "csv", "markdown", "latex"]
 
 # The suggested first command. It shows results within a minute on two CPUs.
 FIRST_RUN = """\
@@ -180,14 +181,6 @@ class MergeOptions(Options):
     html: options.Html = None
 
 
-class OutputFormat(StrEnum):
-    TABLE = "table"
-    JSON = "json"
-    CSV = "csv"
-    MARKDOWN = "markdown"
-    LATEX = "latex"
-
-
 class CompareOptions(Options):
     """Compare results: which is better, and is the gap real?
 
@@ -215,7 +208,7 @@ class CompareOptions(Options):
         float | None, typer.Option(metavar="POINTS", help="The margin of --require, in percentage points.")
     ] = None
     force: Annotated[bool, typer.Option("--force", help="Compare even incomparable results, with a warning.")] = False
-    format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = OutputFormat.TABLE
+    format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = "table"
     output: Annotated[
         str | None, options.output_option("FILE", "Also write everything as JSON; '-' prints it instead.")
     ] = None

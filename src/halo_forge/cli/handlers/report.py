@@ -48,7 +48,7 @@ def report_results(options: ReportOptions) -> None:
         return
     _check_options(options)
     output_format = _output_format(options)
-    results, overview = _load_results(options.results, is_table=output_format is OutputFormat.TABLE)
+    results, overview = _load_results(options.results, is_table=output_format == "table")
     page, folder = page_output(options.html), validate_figures_folder(options.figures)
     ks = None if options.k is None else parse_ks(options.k)
 
@@ -63,7 +63,7 @@ def report_results(options: ReportOptions) -> None:
     has_comparison_options = ks is not None or options.baseline is not None
     if options.show is not None:
         print_problem(results, options.show, is_full=options.full)
-    elif output_format is OutputFormat.TABLE and _is_one_run(results) and not has_comparison_options:
+    elif output_format == "table" and _is_one_run(results) and not has_comparison_options:
         print_result(results[0], overview)
     elif output_format is not None:
         if options.baseline is None:
@@ -78,7 +78,7 @@ def _output_format(options: ReportOptions) -> OutputFormat | None:
     """The format to print in. The default is a table, or nothing if the user asked for files."""
     writes_files = any(path is not None for path in (options.html, options.figures, options.atif))
     if options.format_ is None and not writes_files and options.show is None:
-        return OutputFormat.TABLE
+        return "table"
     return options.format_
 
 
@@ -99,7 +99,7 @@ def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result]
 def _check_options(options: ReportOptions) -> None:
     if options.full and options.show is None:
         raise UserError("--full is for --show; add --show ID, or leave it out")
-    if options.show is not None and options.format_ not in (None, OutputFormat.TABLE):
+    if options.show is not None and options.format_ not in (None, "table"):
         raise UserError("--show prints text; leave --format out, or read the run's .samples.jsonl")
 
 
