@@ -89,12 +89,12 @@ def program() -> str:
     return shlex.quote(script.name if is_same else str(script))
 
 
-def changed_command(changes: Mapping[str, str | None]) -> str:
-    """The current command line, quoted for a shell, with the options in `changes` set (``None`` for a flag)."""
+def changed_command(changes: Mapping[str, str]) -> str:
+    """The current command line, quoted for a shell, with the options in `changes` set."""
     arguments = [argument for argument in sys.argv[1:] if argument not in _NOT_REPEATED]
     for option, value in changes.items():
         arguments = _without_option(arguments, option)
-        arguments += [option] if value is None else [option, value]
+        arguments += [option, value]
     return f"{program()} {shlex.join(arguments)}"
 
 

@@ -31,7 +31,7 @@ def run_benchmark(options: RunOptions) -> int:
     try:
         return _execute(spec, options)
     except JudgedDifferently as error:
-        raise JudgedDifferently(f"{error}: {changed_command({'--rejudge': None})}") from None
+        raise JudgedDifferently(f"{error}: {changed_command({})} --rejudge") from None
 
 
 def score_samples(options: ScoreOptions) -> int:
