@@ -66,7 +66,7 @@ _COMMANDS = {
     },
     "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers")},
     "halo-forge": {
-        "view": Command("view.ViewOptions", "view:run_view", needs_linux=False),
+        "view": Command("tools.ViewOptions", "view:run_view", needs_linux=False),
         "serve": Command("serve.ServeOptions", "serve:run_server"),
         "cache": Command("tools.CacheOptions", "cache:run_cache"),
         "doctor": Command("tools.DoctorOptions", "doctor:run_doctor"),

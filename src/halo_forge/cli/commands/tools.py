@@ -1,4 +1,4 @@
-"""The help and the options of the smaller commands: ``data``, ``models``, ``verifiers``, ``cache`` and ``doctor``."""
+"""Help and options of the smaller commands: ``data``, ``models``, ``verifiers``, ``cache``, ``doctor``, ``view``."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ import typer
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
 from halo_forge.cli.typer_adapter import Options
+
+VIEW_PORT = 8766
 
 SetArgument = Annotated[
     str,
@@ -124,3 +126,27 @@ class DoctorOptions(Options):
         bool, typer.Option("--gpu", help="Test generating and training with a tiny model instead. Takes a few minutes.")
     ] = False
     cluster: options.Cluster = None
+
+
+class ViewOptions(Options):
+    """Watch runs and read their samples or episodes in a browser.
+
+    It serves the page of --html for a result, a running run, or a folder of them, and prints its address. It only
+    reads, and listens only on this machine (docs/reference/view.md).
+
+    \b
+    Examples:
+      halo-forge view
+      halo-forge view results/agent.json --port 9000
+
+    Exit status: 2 a mistake in the command, 130 stopped.
+    """
+
+    path: Annotated[
+        str | None,
+        typer.Argument(metavar="[PATH]", help="A result, a run, or a folder.", show_default="results, or else ."),
+    ] = None
+    port: Annotated[
+        int | None,
+        typer.Option(min=0, max=65535, help="0 takes a free port.", show_default=f"{VIEW_PORT}, or else a free one"),
+    ] = None

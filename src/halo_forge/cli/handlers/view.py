@@ -9,7 +9,7 @@ from contextlib import suppress
 import typer
 
 from halo_forge.cli import STOPPED
-from halo_forge.cli.commands.view import DEFAULT_PORT, ViewOptions
+from halo_forge.cli.commands.tools import VIEW_PORT, ViewOptions
 from halo_forge.cli.terminal import note, stoppable
 from halo_forge.errors import UserError
 from halo_forge.report.view.catalogue import Catalogue
@@ -41,7 +41,7 @@ def run_view(options: ViewOptions) -> int:
 def _open_server(site: Site, port: int | None) -> ViewServer:
     if port is None:
         with suppress(OSError):
-            return ViewServer(site, DEFAULT_PORT)
+            return ViewServer(site, VIEW_PORT)
     try:
         return ViewServer(site, port or 0)  # 0 takes any free port
     except OSError as error:
