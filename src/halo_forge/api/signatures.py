@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import inspect
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args, overload
 
@@ -18,9 +18,9 @@ from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
 from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE
 from halo_forge.runs.fields import PathName
+from halo_forge.training.enums import NOT_FOR_RAFT
 from halo_forge.training.exporting.spec import DataExport
 from halo_forge.training.result import TrainingResult
-from halo_forge.training.spec import NOT_FOR_RAFT
 from halo_forge.types.plan import DryRun
 
 if TYPE_CHECKING:
@@ -133,7 +133,7 @@ def like_export(settings: Callable[_Keywords, object]) -> _Decorator[_ExportFunc
     return lambda function: _with_keywords(function, settings)
 
 
-def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Sequence[str] = ()) -> Any:
+def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Container[str] = ()) -> Any:
     """Add the fields of `settings` to a function's ``__signature__``, which `help` and notebooks read at run time."""
     signature = inspect.signature(function)
     *own_parameters, _ = signature.parameters.values()  # the last one is **settings

@@ -1,10 +1,33 @@
-"""The enumerations of RAFT, in a module of their own because the command line imports them before anything else."""
+"""RAFT's enumerations and refused settings, in a light module because the command line needs them for its help."""
 
 from __future__ import annotations
 
 from enum import StrEnum
 
 from halo_forge import _compat
+
+NOT_FOR_RAFT = {
+    "shard": "a training needs the samples of all problems",
+    "model_name": "results are named after the base model and the cycles",
+    "concurrency": "a server's model cannot be trained; a teacher takes it with --teacher-option",
+    "request_field": "a server's model cannot be trained; a teacher takes it with --teacher-option",
+    "greedy": "training needs varied samples; benchmark full tests greedily by itself",
+    "sampling": "the base and the trained model must be sampled alike, whatever their files say",
+    "protocol": "the model would learn another harness's prompt; measure it with benchmark run afterwards",
+    "few_shot": "the model would learn to answer only after the examples",
+    "n_few_shot": "the model would learn to answer only after the examples",
+    "fim_template": "training is not for fill-in-the-middle",
+    "k": "the summary has pass@k for every usual k that the samples allow",
+    "metrics": "benchmark compare calculates them from the run's results",
+    "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",
+    "price_out": "the model runs on this machine; a teacher takes it with --teacher-option",
+    "price_cached": "the model runs on this machine; a teacher takes it with --teacher-option",
+    "price_cache_write": "the model runs on this machine; a teacher takes it with --teacher-option",
+    "results_jsonl": "each phase has its own sample file, with the verdicts",
+    "rejudge": "later cycles were trained on the stored verdicts",
+    "retry_refused": "later cycles were trained on the stored verdicts",
+}
+"""The settings of a run that RAFT does not take, each with the reason."""
 
 
 class Keep(StrEnum):

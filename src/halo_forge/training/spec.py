@@ -15,34 +15,11 @@ from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_vali
 from halo_forge.errors import UserError, option_of, quote
 from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
 from halo_forge.runs.spec import RunSettings, StyleName
-from halo_forge.training.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers, References
+from halo_forge.training.enums import DEFAULT_LAYERS, NOT_FOR_RAFT, Control, Keep, KeepMerged, Layers, References
 from halo_forge.training.held_out import TRAINING_SETS
 from halo_forge.training.job import DEFAULT_STEPS, SEED_LIMIT, TrainSettings
 from halo_forge.training.teacher import Teacher, parse_teacher_options
 from halo_forge.types import PromptStyle
-
-NOT_FOR_RAFT = (
-    "price_cached",
-    "price_cache_write",
-    "shard",
-    "model_name",
-    "concurrency",
-    "request_field",
-    "greedy",
-    "sampling",
-    "protocol",
-    "few_shot",
-    "n_few_shot",
-    "fim_template",
-    "k",
-    "metrics",
-    "price_in",
-    "price_out",
-    "results_jsonl",
-    "rejudge",
-    "retry_refused",
-)
-"""The settings of a run that RAFT does not take. `halo_forge.cli.commands.training` has the reason for each."""
 
 # Settings that RAFT applies itself, or that differ from phase to phase.
 _NOT_PASSED_TO_PHASES = (

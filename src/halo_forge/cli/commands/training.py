@@ -9,7 +9,7 @@ from typer import Context, Option
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import AllGroups
 from halo_forge.cli.typer_adapter import Options
-from halo_forge.training.enums import Control, Keep, KeepMerged, References
+from halo_forge.training.enums import NOT_FOR_RAFT, Control, Keep, KeepMerged, References
 
 Model = Annotated[
     str | None,
@@ -139,27 +139,7 @@ class RaftOptions(CycleOptions, TrainingOptions, AllGroups):
     """
 
     COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "teacher", "max_tokens", "output", "export")
-    LEFT_OUT: ClassVar = {
-        "shard": "a training needs the samples of all problems",
-        "model_name": "results are named after the base model and the cycles",
-        "concurrency": "a server's model cannot be trained; a teacher takes it with --teacher-option",
-        "request_field": "a server's model cannot be trained; a teacher takes it with --teacher-option",
-        "greedy": "training needs varied samples; benchmark full tests greedily by itself",
-        "sampling": "the base and the trained model must be sampled alike, whatever their files say",
-        "protocol": "the model would learn another harness's prompt; measure it with benchmark run afterwards",
-        "few_shot": "the model would learn to answer only after the examples",
-        "n_few_shot": "the model would learn to answer only after the examples",
-        "fim_template": "training is not for fill-in-the-middle",
-        "k": "the summary has pass@k for every usual k that the samples allow",
-        "metrics": "benchmark compare calculates them from the run's results",
-        "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",
-        "price_out": "the model runs on this machine; a teacher takes it with --teacher-option",
-        "price_cached": "the model runs on this machine; a teacher takes it with --teacher-option",
-        "price_cache_write": "the model runs on this machine; a teacher takes it with --teacher-option",
-        "results_jsonl": "each phase has its own sample file, with the verdicts",
-        "rejudge": "later cycles were trained on the stored verdicts",
-        "retry_refused": "later cycles were trained on the stored verdicts",
-    }
+    LEFT_OUT = NOT_FOR_RAFT
 
     model: Model = None
     samples: Annotated[
