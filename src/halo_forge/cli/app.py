@@ -46,7 +46,7 @@ _COMMANDS = {
         "full": Command("training.FullOptions", "training:run_raft"),
         "merge": Command("benchmark.MergeOptions", "benchmark:merge_results"),
         "compare": Command("benchmark.CompareOptions", "compare:compare_results", needs_linux=False),
-        "decide": Command("decide.DecideOptions", "decide:decide_between"),
+        "decide": Command("benchmark.DecideOptions", "decide:decide_between"),
         "report": Command("benchmark.ReportOptions", "report:report_results", needs_linux=False),
     },
     "sft": {"train": Command("training.SftOptions", "training:run_sft")},

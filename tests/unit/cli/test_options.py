@@ -13,7 +13,7 @@ import typer
 from typer.testing import CliRunner
 
 from halo_forge.cli.app import app
-from halo_forge.cli.commands import benchmark, decide, export, from_repo, serve, tools, training
+from halo_forge.cli.commands import benchmark, export, from_repo, serve, tools, training
 from halo_forge.cli.options import (
     AgentOptions,
     JudgingOptions,
@@ -39,7 +39,7 @@ COMMANDS = {
     "benchmark run": (benchmark.RunOptions, (*ALL, AgentOptions)),
     "benchmark checkpoints": (benchmark.CheckpointsOptions, (*ALL, AgentOptions)),
     "benchmark score": (benchmark.ScoreOptions, (ProblemOptions, JudgingOptions, OutputOptions)),
-    "benchmark decide": (decide.DecideOptions, (*ALL, AgentOptions)),
+    "benchmark decide": (benchmark.DecideOptions, (*ALL, AgentOptions)),
     "benchmark full": (training.FullOptions, OF_RAFT),
     "raft train": (training.RaftOptions, OF_RAFT),
     "sft train": (training.SftOptions, (training.TrainingOptions,)),

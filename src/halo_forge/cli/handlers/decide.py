@@ -6,7 +6,7 @@ import shlex
 from functools import partial
 from pathlib import Path
 
-from halo_forge.cli.commands.decide import DecideOptions
+from halo_forge.cli.commands.benchmark import DecideOptions
 from halo_forge.cli.handlers.dry_run import print_plan
 from halo_forge.cli.terminal import out, print_json, program, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options
