@@ -46,7 +46,7 @@ _COMMANDS = {
         "full": Command("training.FullOptions", "training:run_raft"),
         "merge": Command("benchmark.MergeOptions", "benchmark:merge_results"),
         "compare": Command("benchmark.CompareOptions", "compare:compare_results", needs_linux=False),
-        "decide": Command("decide.DecideOptions", "decide:decide_between"),
+        "decide": Command("benchmark.DecideOptions", "decide:decide_between"),
         "report": Command("benchmark.ReportOptions", "report:report_results", needs_linux=False),
     },
     "sft": {"train": Command("training.SftOptions", "training:run_sft")},
@@ -66,7 +66,7 @@ _COMMANDS = {
     },
     "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers")},
     "halo-forge": {
-        "view": Command("view.ViewOptions", "view:run_view", needs_linux=False),
+        "view": Command("tools.ViewOptions", "view:run_view", needs_linux=False),
         "serve": Command("serve.ServeOptions", "serve:run_server"),
         "cache": Command("tools.CacheOptions", "cache:run_cache"),
         "doctor": Command("tools.DoctorOptions", "doctor:run_doctor"),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import re
 from collections import UserDict
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from pkgutil import resolve_name
 from typing import Any, ClassVar, NamedTuple, dataclass_transform, get_type_hints
@@ -34,6 +34,7 @@ class Options:
     Attributes:
         HEADING: a group's title in the help.
         COMMON: the options that ``--help`` shows first. ``-h`` shows only these, if there are any.
+            For a command that inherits groups, the default is the options that its own class declares.
         LEFT_OUT: the inherited options that the command does not accept, each with the reason.
     """
 
@@ -43,6 +44,8 @@ class Options:
 
     def __init_subclass__(cls) -> None:
         dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # skip eq and repr: they slow the start-up
+        if not cls.COMMON and Options not in cls.__bases__:
+            cls.COMMON = tuple(inspect.get_annotations(cls))
 
 
 def given_options(options: Options, names: Container[str]) -> dict[str, Any]:
@@ -107,26 +110,10 @@ def _build_command(name: str, command: Command) -> Any:
         for parameter in inspect.signature(options).parameters.values()
         if parameter.name not in options.LEFT_OUT
     ]
-    callback.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     callback.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
     app.command(name, help=options.__doc__, cls=CommandWithHeadings)(callback)
     return typer.main.get_command(app)
-
-
-def _sections(options: type[Options]) -> dict[str, list[str]]:
-    """The names of a command's options by heading: the common ones, its own, and then those of each group."""
-    headings: dict[str, str] = {}  # by option name
-    for group in reversed(options.__mro__):  # a command may redefine an option, which stays in its group
-        for name in inspect.get_annotations(group):
-            headings.setdefault(name, getattr(group, "HEADING", ""))
-    sections = {_COMMON_HEADING: list(options.COMMON)}
-    for group in options.__mro__:  # fixes the order of the headings
-        sections.setdefault(getattr(group, "HEADING", ""), [])
-    for name in inspect.signature(options).parameters:
-        if name not in options.COMMON:
-            sections[headings[name]].append(name)
-    return sections
 
 
 def _format_options(options: type[Options], parameters: list[Any], context: Any, formatter: Any) -> None:
@@ -141,13 +128,20 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
             arguments.append((usage, text))
         else:
             records[parameter.name] = (usage, text)
-    tables = {"Arguments": arguments}
-    for heading, names in _sections(options).items():
-        tables[heading] = [records.pop(name) for name in names if name in records]
+
+    def take(names: Iterable[str]) -> list[tuple[str, str]]:
+        return [records.pop(name) for name in names if name in records]
+
+    groups = [group for group in options.__mro__ if issubclass(group, Options)]
+    tables = {"Arguments": arguments, _COMMON_HEADING: take(options.COMMON)}
+    tables |= {group.HEADING: [] for group in groups}  # fixes the order of the headings
+    for group in reversed(groups):  # a command may redefine an option, which stays in its group
+        tables[group.HEADING] += take(inspect.get_annotations(group))
     if options.COMMON:
         tables[_COMMON_HEADING] += [("-h", "Show the common options."), ("--help", "Show all options.")]
     else:
         tables[options.HEADING] += records.values()  # -h, --help
+
     shown_headings = ("Arguments", _COMMON_HEADING) if context.meta.get(_BRIEF_HELP_KEY) else tuple(tables)
     for heading, rows in tables.items():
         if rows and heading in shown_headings:

@@ -13,7 +13,7 @@ import typer
 from typer.testing import CliRunner
 
 from halo_forge.cli.app import app
-from halo_forge.cli.commands import benchmark, decide, export, from_repo, serve, tools, training
+from halo_forge.cli.commands import benchmark, export, from_repo, serve, tools, training
 from halo_forge.cli.options import (
     AgentOptions,
     JudgingOptions,
@@ -28,8 +28,9 @@ from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.errors import UserError
 from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.runs.spec import RunSettings, ScoreSettings
+from halo_forge.training.enums import NOT_FOR_RAFT
 from halo_forge.training.exporting.spec import ExportSettings
-from halo_forge.training.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSettings
+from halo_forge.training.spec import FullSettings, RaftSettings, SftSettings
 from halo_forge.types import PromptStyle
 
 ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions)
@@ -38,7 +39,7 @@ COMMANDS = {
     "benchmark run": (benchmark.RunOptions, (*ALL, AgentOptions)),
     "benchmark checkpoints": (benchmark.CheckpointsOptions, (*ALL, AgentOptions)),
     "benchmark score": (benchmark.ScoreOptions, (ProblemOptions, JudgingOptions, OutputOptions)),
-    "benchmark decide": (decide.DecideOptions, (*ALL, AgentOptions)),
+    "benchmark decide": (benchmark.DecideOptions, (*ALL, AgentOptions)),
     "benchmark full": (training.FullOptions, OF_RAFT),
     "raft train": (training.RaftOptions, OF_RAFT),
     "sft train": (training.SftOptions, (training.TrainingOptions,)),
