@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.serve import ServeOptions
@@ -18,12 +18,10 @@ from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import UserError, option_of, pip_install, quote, quote_path
 from halo_forge.integrations.environment import SETTINGS, Environment
 from halo_forge.integrations.serve.nemo_gym import folder
+from halo_forge.integrations.serve.sessions import Sessions
 from halo_forge.judge import Judge
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store.ownership import declare
-
-if TYPE_CHECKING:
-    from halo_forge.integrations.serve.sessions import Sessions
 
 _BACKLOG = 2048  # the listen queue; a trainer opens connections for a whole batch at once
 _DEFAULT_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
@@ -94,8 +92,6 @@ def _write_nemo_gym(directory: Path, sessions: Sessions, host: str, port: int) -
 
 @contextmanager
 def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
-    from halo_forge.integrations.serve.sessions import Sessions
-
     if options.prompts is None:
         for name, value in given_options(options, _SESSION_OPTIONS).items():
             if value is not False:  # a flag is False if it was not given
