@@ -15,6 +15,7 @@ from rich.text import Text
 from halo_forge import __version__
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.commands.tools import DoctorOptions
+from halo_forge.cli.handlers.doctor_cluster import run_cluster_doctor
 from halo_forge.cli.handlers.doctor_engines import DoctorLine, engine_lines
 from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import Options
@@ -103,11 +104,9 @@ def run_doctor(options: DoctorOptions) -> int:
     if options.cluster is not None and options.gpu:
         raise UserError("--gpu tests this machine, and --cluster others; give one of them")
     if options.cluster is not None:
-        from halo_forge.cli.handlers.doctor_cluster import run_cluster_doctor
-
         return run_cluster_doctor(options.cluster)
     if options.gpu:
-        from halo_forge.cli.handlers.doctor_gpu import run_self_test
+        from halo_forge.cli.handlers.doctor_gpu import run_self_test  # slow to import, because of numpy and gguf
 
         return run_self_test()
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")

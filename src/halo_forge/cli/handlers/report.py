@@ -14,6 +14,10 @@ from halo_forge.cli.printing import note_baseline, print_comparison, print_probl
 from halo_forge.cli.terminal import note, out
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
+from halo_forge.report import raft_text
+from halo_forge.report.atif import episodes_of, session_id, trajectory
+from halo_forge.report.figures import figures, is_our_figure
+from halo_forge.report.html import evidences_of, to_html
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.find import is_unordered, with_unique_names
@@ -114,7 +118,6 @@ def _trajectory_folders(results: Sequence[Result], folder: Path) -> list[Path]:
 
 def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[list[Output]]:
     """For each result, the file ``PROBLEM-INDEX.json`` of each episode. Several results get a subfolder each."""
-    from halo_forge.report.atif import episodes_of, session_id
 
     def has_session(session: str, file: Path) -> bool:
         return bool(read_document(file)["session_id"] == session)
@@ -136,8 +139,6 @@ def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[list[Ou
 
 
 def _write_trajectories(results: Sequence[Result], folder: Path, outputs: Sequence[Sequence[Output]]) -> None:
-    from halo_forge.report.atif import episodes_of, trajectory
-
     for result, directory, files in zip(results, _trajectory_folders(results, folder), outputs, strict=True):
         for file, judged in zip(files, episodes_of(result), strict=False):  # a running run may have more by now
             write_file(file.path, encode_document(trajectory(result, judged)))
@@ -150,13 +151,10 @@ def render_reports(
     """The content of the requested report and figures. Which figures there are depends on the results."""
     if page is None and folder is None:
         return {}
-    from halo_forge.report.html import evidences_of, to_html
 
     evidences = evidences_of(comparison)
     reports = {} if page is None else {page: to_html(comparison, evidences)}
     if folder is not None:
-        from halo_forge.report.figures import figures, is_our_figure
-
         for name, content in figures(comparison, evidences):
             reports[Output(folder / name, is_our_figure, "--figures")] = content
     return reports
@@ -198,8 +196,6 @@ def report_raft(file: Path, summary: JSONObject, options: ReportOptions) -> None
             option, results = option_of(name.rstrip("_")), quote_path(str(file.parent / "baseline.json"))
             raise UserError(f"{option}: not for a run of RAFT; leave it out, or name the run's results, {results} …")
     if (page := page_output(options.html)) is None:
-        from halo_forge.report import raft_text
-
         console = out()
         with raft_text.summary_errors(file):
             view = raft_text.render(summary, console)
