@@ -24,8 +24,7 @@ from halo_forge.judge.client import default_workers
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.report.terminal import plain_table
 from halo_forge.sandbox.bubblewrap import BUNDLED_PACKAGE
-from halo_forge.sandbox.confined.sandbox import Gap
-from halo_forge.sandbox.registry import sandbox_advice
+from halo_forge.sandbox.registry import FairSandbox, sandbox_advice
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import open_verifier
@@ -111,9 +110,7 @@ def run_doctor(options: DoctorOptions) -> int:
         return run_self_test()
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")
     printed_lines: list[DoctorLine] = []
-    sandbox_fixes: list[str] = []
-    gaps: list[Gap] = []  # how the confined sandbox is weaker than the strict one
-    why_not_strict = None
+    sandbox: FairSandbox | None = None
     widths = (max(_MIN_LABEL_WIDTH, *(len(f"model {name}") for name in MODELS)), len("works"))
 
     def show(lines: Iterable[DoctorLine]) -> None:
@@ -126,7 +123,6 @@ def run_doctor(options: DoctorOptions) -> int:
         local_judge = open_judge(JudgeConfig())
     except SandboxError as fault:
         show([DoctorLine("sandbox", str(fault), works=False)])
-        sandbox_fixes = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
     else:
         with local_judge:
             sandbox = local_judge.sandbox
@@ -135,7 +131,6 @@ def run_doctor(options: DoctorOptions) -> int:
                 short_description += "; this bundled build gets no security fixes, so run: apt install bubblewrap"
             show([DoctorLine("sandbox", f"{sandbox.tier.value}, {short_description}")])
             show(_language_lines(local_judge.context))
-            gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
     if dependencies := store.installed():
         show([DoctorLine("dependencies", f"{len(dependencies)} prepared, in {store.root()}")])
     show(engine_lines())
@@ -143,19 +138,20 @@ def run_doctor(options: DoctorOptions) -> int:
         DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
         for name, model in MODELS.items()
     )
-    if gaps:
-        _print_gaps(gaps, why_not_strict)
-    _print_fixes(sandbox_fixes, printed_lines)
+    if sandbox is not None and sandbox.gaps:
+        _print_gaps(sandbox)
+    _print_fixes(printed_lines, has_sandbox=sandbox is not None)
     out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")
-    return 1 if sandbox_fixes else 0
+    return 1 if sandbox is None else 0
 
 
-def _print_fixes(sandbox_fixes: Sequence[str], lines: Sequence[DoctorLine]) -> None:
-    fixes = [*sandbox_fixes, *(line.fix for line in lines if line.fix is not None)]
-    if not fixes:
+def _print_fixes(lines: Sequence[DoctorLine], *, has_sandbox: bool) -> None:
+    fixes = [line.fix for line in lines if line.fix is not None]
+    if has_sandbox and not fixes:
         return
-    if sandbox_fixes:
+    if not has_sandbox:
         out().print("\nA run needs a sandbox.")
+        fixes = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe.", *fixes]
     elif broken_parts := [line.label for line in lines if line.label in _FIRST_RUN_NEEDS and not line.works]:
         out().print(f"\nA first run needs: {', '.join(broken_parts)}.")
     else:
@@ -164,15 +160,15 @@ def _print_fixes(sandbox_fixes: Sequence[str], lines: Sequence[DoctorLine]) -> N
         out().print(f"  {fix}", soft_wrap=True)
 
 
-def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
+def _print_gaps(sandbox: FairSandbox) -> None:
     """Print how the confined sandbox differs from the strict one, and how to enable the strict one."""
     out().print("\nThe confined sandbox keeps programs from your files, processes and network. It differs in this:")
     table = plain_table("strict", "confined")
-    for gap in gaps:
+    for gap in sandbox.gaps:
         table.add_row(*gap)
     out().print(table)
-    if why_not_strict is not None:
-        out().print(f"\nbubblewrap does not run here ({why_not_strict}). If you want the strict sandbox:")
+    if sandbox.why_not_strict is not None:
+        out().print(f"\nbubblewrap does not run here ({sandbox.why_not_strict}). If you want the strict sandbox:")
         for fix in sandbox_advice():
             out().print(f"  {fix}", soft_wrap=True)
 
