@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections import Counter
 
 from rich.table import Table
 
@@ -28,7 +27,7 @@ def list_sets(_: Options) -> None:
     table = plain_table("set", "problems", "languages", "categories", "from")
     for name in problem_set_names():
         problems = load_problems(name)
-        languages = Counter(problem.language.value for problem in problems.problems)
+        languages = dict.fromkeys(problem.language.value for problem in problems.problems)
         categories = {problem.category for problem in problems.problems if problem.category is not None}
         table.add_row(
             name,
@@ -73,20 +72,19 @@ def show(options: ShowOptions) -> None:
 
 def show_set(problem_set: str) -> None:
     """Print a table of the problems of a set. Prompts are cut to the width that is left."""
-    rows = []
+    table = plain_table("id", "language", "category", "difficulty", "judged by", "prompt")
     for problem in load_problems(problem_set).problems:
         prompt = json.dumps(problem.prompt[:_MAX_PROMPT_CHARS], ensure_ascii=False)[1:-1]  # on one line
         category, difficulty = problem.category or "", problem.difficulty or ""
-        rows.append((problem.id, problem.language.value, category, difficulty, problem.test_style.value, prompt))
-    table = plain_table("id", "language", "category", "difficulty", "judged by", "prompt")
-    for number, column in enumerate(table.columns[:-1]):
+        table.add_row(problem.id, problem.language.value, category, difficulty, problem.test_style.value, prompt)
+
+    *other_columns, prompts = table.columns
+    for column in other_columns:
         column.no_wrap = True
-        column.min_width = max(len(str(column.header)), *(len(row[number]) for row in rows))
-    other_columns = sum((column.min_width or 0) + _COLUMN_GAP for column in table.columns[:-1])
-    prompt_width = max(_MIN_PROMPT_WIDTH, out().width - other_columns)
-    table.columns[-1].no_wrap, table.columns[-1].min_width = True, prompt_width
-    for *other_cells, prompt in rows:
-        table.add_row(*other_cells, prompt if len(prompt) <= prompt_width else prompt[: prompt_width - 1] + "…")
+        column.min_width = max(len(str(cell)) for cell in (column.header, *column.cells))
+    used_width = sum((column.min_width or 0) + _COLUMN_GAP for column in other_columns)
+    prompts.no_wrap = True
+    prompts.min_width = prompts.max_width = max(_MIN_PROMPT_WIDTH, out().width - used_width)
     out().print(table, soft_wrap=True)
 
 
