@@ -45,4 +45,4 @@ def run_self_test() -> int:
 
 
 def _print(text: str) -> None:
-    out().print(without_home(text), soft_wrap=True, markup=False, highlight=False)
+    out().print(without_home(text), soft_wrap=True)

@@ -37,17 +37,17 @@ def run_raft(options: RaftOptions) -> None:
     console.print()
     console.print(render(result.summary, console))
     console.print()
-    console.print(f"summary  {result.path}", markup=False, soft_wrap=True)
-    console.print(f"model    {result.model}", markup=False, soft_wrap=True)
+    console.print(f"summary  {result.path}", soft_wrap=True)
+    console.print(f"model    {result.model}", soft_wrap=True)
     if str(spec.prompts) == "demo":
         console.print("next     16 problems check the pipeline, but can't detect a gain below 20 pts.")
         test = ["--model", str(spec.model), "--prompts", "mbcpp:one-example", "--references", "all"]
         command = f"{program()} benchmark full {shlex.join(test)}"
-        console.print(f"         For a real test:\n         {command}", markup=False, soft_wrap=True)
+        console.print(f"         For a real test:\n         {command}", soft_wrap=True)
 
 
 def run_sft(options: SftOptions) -> None:
     spec = SftSpec(**_settings(options, SftSpec.model_fields))
     result = with_progress(sft.execute, spec)
     console = print_json(result.summary) if options.as_json else out()
-    console.print(f"model    {result.model}", markup=False, soft_wrap=True)
+    console.print(f"model    {result.model}", soft_wrap=True)
