@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import functools
 import re
 import textwrap
 from collections.abc import Iterator, Mapping
@@ -17,7 +16,6 @@ from halo_forge.data.from_repo.commits.change import language_of
 from halo_forge.types.languages import Language
 
 if TYPE_CHECKING:
-    import tree_sitter
     from tree_sitter import Node
 
 WORD = re.compile(r"[^\W\d]\w*")
@@ -145,7 +143,7 @@ _TSX = replace(_JAVASCRIPT, package=("tree_sitter_typescript", "language_tsx"))
 
 def definitions(path: str, text: str) -> list[Definition]:
     """The definitions of a file, apart from local ones. There are none if its language is unknown."""
-    from tree_sitter import Parser
+    import tree_sitter  # not at the top, because it is installed only on Linux
 
     grammar = _TSX if path.endswith(".tsx") else GRAMMARS.get(language_of(path))
     if grammar is None:
@@ -153,15 +151,10 @@ def definitions(path: str, text: str) -> list[Definition]:
     source = text.encode(errors="replace")
     # The parser does not know macros such as LIBRARY_EXPORT, and takes them for types.
     parsed = _MACRO_BEFORE_A_DEFINITION.sub(lambda macro: b" " * len(macro[0]), source) if grammar is _CPP else source
-    root = Parser(_language(*grammar.package)).parse(parsed).root_node
+    module, function = grammar.package
+    language = tree_sitter.Language(getattr(import_module(module), function)())
+    root = tree_sitter.Parser(language).parse(parsed).root_node
     return list(_DefinitionReader(grammar, source).members(root, (), 0))
-
-
-@functools.cache
-def _language(package: str, function: str) -> tree_sitter.Language:
-    import tree_sitter
-
-    return tree_sitter.Language(getattr(import_module(package), function)())
 
 
 @dataclass(frozen=True, slots=True)
