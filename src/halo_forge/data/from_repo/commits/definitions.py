@@ -202,12 +202,10 @@ class _DefinitionReader:
 
     def _type(self, node: Node, declaration: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
         body = node.child_by_field_name("body") or node.child_by_field_name("value")
-        if node.type == "type_spec":  # a type declaration in Go
-            kind = node.child_by_field_name("type")
-            has_members = kind is not None and kind.type in ("struct_type", "interface_type")
-            body = kind if has_members else None
+        kind = node.child_by_field_name("type")
         name = self._name(declaration) or self._name(node) or ""
-        if body is not None and node.type == "type_spec":
+        if node.type == "type_spec" and kind is not None and kind.type in ("struct_type", "interface_type"):  # in Go
+            body = kind
             signature = f"{self._signature(node, body)} {body.type.removesuffix('_type')}"
         elif body is not None and body.type == "ordered_field_declaration_list":  # a tuple struct of Rust
             signature = self._signature(node, None)
