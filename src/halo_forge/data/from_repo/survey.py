@@ -59,9 +59,9 @@ def survey(
     locations = [(item.module.path, item.definition.first, _bare_name(item)) for item in functions]
     limits = checkout.limits(_SUITE_CPU_S, _SUITE_MEMORY_MB)
     command = checkout.command("survey", limits, functions=locations, paths=paths)
-    execution, text = _run_with_progress(checkout, command, on_progress)
+    execution = _run_with_progress(checkout, command, on_progress)
 
-    report = JobReport.of(execution, text)
+    report = JobReport.of(execution)
     finished = report.lines_with("test")
     total = report.value("collected")
     passed = [test for test in finished if test["failure"] is None]
@@ -117,10 +117,8 @@ def _tests_and_exceptions(
     return tests, exceptions
 
 
-def _run_with_progress(
-    checkout: Checkout, command: Command, on_progress: Callable[[int, int], None]
-) -> tuple[Execution, bytes]:
-    """Run the test command in the sandbox, and return how it ended and the JSON lines that it printed."""
+def _run_with_progress(checkout: Checkout, command: Command, on_progress: Callable[[int, int], None]) -> Execution:
+    """Run the test command in the sandbox. The JSON lines that it prints become the execution's `result`."""
     reader, writer = os.pipe()
 
     def run() -> Execution:
@@ -143,7 +141,7 @@ def _run_with_progress(
                 if "test" in event:
                     finished_count += 1
                 on_progress(finished_count, total)
-        return execution.result(), b"".join(lines)
+        return replace(execution.result(), result=b"".join(lines))
 
 
 def _why_none_passes(checkout: Checkout, report: JobReport, execution: Execution) -> str:

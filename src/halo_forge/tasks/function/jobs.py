@@ -112,10 +112,10 @@ class JobReport:
     lines: list[JSONObject]
 
     @classmethod
-    def of(cls, execution: Execution, text: bytes | None = None) -> JobReport:
-        """The report of an execution, from its result or from `text`. Raises `JudgeError` if the job never started."""
+    def of(cls, execution: Execution) -> JobReport:
+        """The report in an execution's result. Raises `JudgeError` if the job never started."""
         lines = []
-        for line in (execution.result if text is None else text).splitlines():
+        for line in execution.result.splitlines():
             with suppress(ValueError, RecursionError):  # the job was killed while it wrote
                 lines.append(json.loads(line))
         if not lines:
