@@ -79,10 +79,6 @@ class TaskMaker:
     objects: Objects
     describer: Describer | None
 
-    @property
-    def _shows_tests(self) -> bool:
-        return self.request.spec.show_tests
-
     def draft(self, entry: LogEntry) -> Draft | LeftOut:
         """The commit's change, or why it cannot become a task if that is clear without running it."""
 
@@ -110,7 +106,7 @@ class TaskMaker:
         message = messages.commit_description(self.log.message(entry), branch_messages, change)
         if self.describer is not None and not can_be_described(change, message):
             return left_out(Reason.TOO_LARGE, "the change and its tests are too long to describe")
-        needs_message = self.describer is None and not self._shows_tests
+        needs_message = self.describer is None and not self.request.spec.show_tests
         if needs_message and (messages.is_too_short(message) or messages.only_cites_issue(message)):
             return left_out(Reason.SHORT_MESSAGE)
         if needs_message and messages.is_chore(message):
@@ -118,7 +114,7 @@ class TaskMaker:
         runner = self.chooser.of(change, committed.own) if self._is_selected(change) else None
         if runner is None or not (command_sets := _command_sets(runner.factory, change, committed.own)):
             return left_out(Reason.OTHER_TESTS, f"it changes {quote(change.tests[0].path)}")
-        if self._shows_tests:
+        if self.request.spec.show_tests:
             change = change.with_inline_tests()
         return Draft(entry, change, message, self._patch(entry, change), command_sets, runner)
 
@@ -136,7 +132,7 @@ class TaskMaker:
     def _screen(self, draft: Draft) -> ScreenedCommit | LeftOut:
         change, name, factory = draft.change, id_of(draft.entry), draft.runner.factory
         language = factory.language(edit.path for edit in change.source)
-        start = change.tested if self._shows_tests else change.before
+        start = change.tested if self.request.spec.show_tests else change.before
         options = []
         for commands in draft.command_sets:
             project = factory.of(start, change.tested, change.after, commands, change.roles)
@@ -155,7 +151,7 @@ class TaskMaker:
             message = self.describer.describe(name, change, draft.message, sorted(tests.to_fix))
         if isinstance(message, LeftOut):
             return message
-        disclose = with_visible_tests if self._shows_tests else disclosure_for
+        disclose = with_visible_tests if self.request.spec.show_tests else disclosure_for
         disclosure = disclose(change, message, screening.commands.usage)
 
         # Run the slow whole suite last. But if a helper changed, any test may be unfair, so run it before that check.
@@ -163,7 +159,7 @@ class TaskMaker:
         steps: list[Callable[[TaskTests], TaskTests | LeftOut]] = [drop_unfair, screening.with_all_tests]
         if not change.changes_only_test_files:
             steps = [screening.with_all_tests, drop_unfair]
-        if not self._shows_tests:
+        if not self.request.spec.show_tests:
             steps = [partial(_drop_mocking_tests, draft, message), *steps]
         for step in steps:
             if isinstance(tests := step(tests), LeftOut):
@@ -197,7 +193,7 @@ class TaskMaker:
             sources=list(change.roles.sources),
             supplied=list(change.roles.supplied),
             variables=list(commit_of(project).variables),
-            shows_tests=self._shows_tests,
+            shows_tests=self.request.spec.show_tests,
             described_by=None if self.describer is None else self.describer.name,
         )
         return {
