@@ -11,31 +11,26 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain
 
-_SWAPPED_OPERATOR: dict[type, type] = {
+_OPERATOR_PAIRS: dict[type, type] = {  # each of the two replaces the other
     ast.Add: ast.Sub,
-    ast.Sub: ast.Add,
+    ast.LShift: ast.RShift,
+    ast.BitAnd: ast.BitOr,
+    ast.And: ast.Or,
+    ast.Lt: ast.LtE,
+    ast.Gt: ast.GtE,
+    ast.Eq: ast.NotEq,
+    ast.In: ast.NotIn,
+    ast.Is: ast.IsNot,
+}
+_SWAPPED_OPERATOR: dict[type, type] = {
+    **_OPERATOR_PAIRS,
+    **{second: first for first, second in _OPERATOR_PAIRS.items()},
     ast.Mult: ast.Add,
     ast.Div: ast.Mult,
     ast.FloorDiv: ast.Mult,
     ast.Mod: ast.FloorDiv,
     ast.Pow: ast.Mult,
-    ast.LShift: ast.RShift,
-    ast.RShift: ast.LShift,
-    ast.BitAnd: ast.BitOr,
-    ast.BitOr: ast.BitAnd,
     ast.BitXor: ast.BitOr,
-    ast.And: ast.Or,
-    ast.Or: ast.And,
-    ast.Lt: ast.LtE,
-    ast.LtE: ast.Lt,
-    ast.Gt: ast.GtE,
-    ast.GtE: ast.Gt,
-    ast.Eq: ast.NotEq,
-    ast.NotEq: ast.Eq,
-    ast.In: ast.NotIn,
-    ast.NotIn: ast.In,
-    ast.Is: ast.IsNot,
-    ast.IsNot: ast.Is,
 }
 _SWAPPED_FUNCTION = {"min": "max", "max": "min", "any": "all", "all": "any"}
 _MAX_MUTATED_INT = 100  # larger numbers are mostly sizes and infinities, where adding 1 changes nothing
