@@ -1,7 +1,4 @@
-"""Makes mutants: copies of a Python program with one small change each, which good tests should reject.
-
-Limits: some changes leave the behaviour as it is, so even perfect tests miss a few.
-"""
+"""Makes mutants: copies of a Python program with one small change each (docs/reference/audit.md)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Audits all problems of a set, resuming an earlier audit, and writes the ids that are worth keeping.
-
-Each problem's result is stored at once. It is reused only if the problem and the judging settings are unchanged.
-"""
+"""Audits a set or resumes its audit, and writes the ids that are worth keeping (docs/reference/audit.md)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Guess whether a problem has several right answers while its tests accept one, so that it needs a checker.
-
-Limits: a statement is searched for the usual English phrases, and nothing is proved.
-"""
+"""Guesses whether a problem has several right answers while its tests accept one (docs/reference/audit.md)."""
 
 from __future__ import annotations
 

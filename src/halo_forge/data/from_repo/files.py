@@ -1,10 +1,4 @@
-"""Chooses the files of a repository that enter a set.
-
-With git, these are the tracked files, plus untracked ones that the tests may need, such as a generated ``_version.py``
-or an uncommitted test. Environments, caches, copies of the source and likely secrets are excluded.
-
-Limits: secrets are recognised by their file names only.
-"""
+"""Chooses the files of a repository that enter a set. docs/reference/from-repo.md has the rules and their limits."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Writes the prompt for a function: its file, and what that file imports from the project's other files.
-
-The removed body is not shown, except for the exceptions that the tests expect. If the file is too long, the parts
-farthest from the function are shortened first.
-"""
+"""Writes the prompt for a function: its file, and what that imports from the project (docs/reference/from-repo.md)."""
 
 from __future__ import annotations
 
