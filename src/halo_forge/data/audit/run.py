@@ -15,7 +15,7 @@ from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.errors import Cancelled
 from halo_forge.runs.judging import Judging
 from halo_forge.store import files as disk
-from halo_forge.store.lines import decode_line, decode_lines, encode_line, intact_lines
+from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, free_backup_path, lines_with
 from halo_forge.types import Problem
 from halo_forge.version import JUDGE_REVISION, __version__
@@ -90,7 +90,7 @@ def audit_set(
             disk.repair_tail(files.lines, _decode)
             if fresh:
                 files.back_up()
-            stored_audits = {audit.id: audit for _, audit in decode_lines(files.lines, _decode) if audit is not None}
+            stored_audits = {audit.id: audit for audit in intact_lines(files.lines, _decode)}
             journal = stack.enter_context(closing(disk.Appender(files.lines)))
         keys = {problem.id: _cache_key(problem, settings) for problem in problems}
         audits_by_id = {
