@@ -63,9 +63,8 @@ def _project_environments(project: Path, root: Path, history: History) -> Iterat
     def local_envs(pattern: str, marker: str = "pyvenv.cfg") -> list[Path]:
         return [path for path in sorted(project.glob(pattern)) if _is_local_env(path, root, history, marker)]
 
-    yield from (
-        FoundEnvironment(path, "which is in the repository") for name in _VENV_NAMES for path in local_envs(name)
-    )
+    for name in _VENV_NAMES:
+        yield from (FoundEnvironment(path, "which is in the repository") for path in local_envs(name))
     if (project / "pyproject.toml").is_file():
         yield from (FoundEnvironment(path, "which poetry has made") for path in _poetry_environments(project))
     yield from (FoundEnvironment(path, "which conda has made") for path in _conda_environments(project))
