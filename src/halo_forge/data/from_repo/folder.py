@@ -185,8 +185,8 @@ class SetFolder:
 
     def _records(self, name: str) -> list[JSONObject]:
         file = self.path / name
-        repair_tail(file, json.loads)
-        return [json.loads(line) for line in file.read_bytes().splitlines() if line.strip()] if file.exists() else []
+        repair_tail(file, decode_line)
+        return [decode_line(line) for line in file.read_bytes().splitlines() if line.strip()] if file.exists() else []
 
 
 def _encode_left_out(left_out: LeftOut) -> bytes:
