@@ -57,7 +57,6 @@ class SetFolder:
         problems: maps the id of each stored problem to its ``in_process`` setting.
         left_out: the rejected functions or commits, by id.
         flaky_tests: the tests that have been flaky at any of its commits.
-        has_grown: whether this process has added a problem.
     """
 
     def __init__(self, path: Path) -> None:
@@ -67,7 +66,7 @@ class SetFolder:
         self.left_out: dict[str, LeftOut] = {}
         self.flaky_tests: set[str] = set()
         self._appenders = {name: Appender(path / name) for name in (SET_FILE, LEFT_OUT_FILE)}
-        self.has_grown = False
+        self._has_grown = False  # whether this process has added a problem
         # The whole folder is left out of the repository's files from now on, so it can't be shared with others.
         manifest, *others = self._outputs()
         declare(reads=[], writes=[manifest, *others, Output(path, lambda _: manifest.path.exists(), is_folder=True)])
@@ -129,7 +128,7 @@ class SetFolder:
             yield
             has_succeeded = bool(self.problems)
         finally:
-            if not has_succeeded and not self.has_grown:
+            if not has_succeeded and not self._has_grown:
                 undo()
 
     def last_check(self) -> LastCheck | None:
@@ -151,7 +150,7 @@ class SetFolder:
             self._appenders[LEFT_OUT_FILE].append(_encode_left_out(entry))
         else:
             self._appenders[SET_FILE].append(json.dumps(entry).encode() + b"\n")
-            self.has_grown = True
+            self._has_grown = True
         self._remember(entry)
 
     def _remember(self, entry: JSONObject | LeftOut) -> None:
