@@ -60,16 +60,12 @@ class Runner:
         chosen = self.selection(paths) if paths and self.selection is not None else self.select_all
         return f"{self.command} {chosen}".strip()
 
-    def test(self, paths: Sequence[str]) -> str:
-        """Like `usage`, but the command also writes a report to ``$REPORT``."""
+    def test(self, paths: Sequence[str], edits: Sequence[Edit] = ()) -> str:
+        """Like `usage`, but it writes a report to ``$REPORT``. If it can, it runs only the tests changed by `edits`."""
         if self.name == NODE_TEST:  # Node reads an option after a path as another path
             return f"{self.command} {self.reporting}{self.usage(paths).removeprefix(self.command)}"
-        return self._with_report(self.usage(paths))
-
-    def test_edited(self, paths: Sequence[str], edits: Sequence[Edit]) -> str:
-        """Like `test`, but limited, where possible, to the tests that `edits` change in the files `paths`."""
         extra = self.select_edited(edits) if self.select_edited is not None else ""
-        return self._with_report(f"{self.usage(paths)} {extra}") if extra else self.test(paths)
+        return self._with_report(f"{self.usage(paths)} {extra}".strip())
 
     def test_by_name(self, names: Collection[str], files: Collection[str]) -> str | None:
         """Like `test`, for some reported tests; ``None`` if they can't be selected."""

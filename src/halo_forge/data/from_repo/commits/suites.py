@@ -106,7 +106,7 @@ class Suites:
             test_commands.append((directory, runner.test(selected)))
             if edits or runner.selection is None:  # a runner that cannot select by file runs in any case
                 paths = _relative_paths([edit.path for edit in edits], directory)
-                edited_commands.append((directory, runner.test_edited(paths, edits)))
+                edited_commands.append((directory, runner.test(paths, edits)))
         can_narrow = bool(edited_commands) and edited_commands != test_commands
         joined_usage = "; ".join(in_directory(directory, command) for directory, command in usage_commands)
         return [
