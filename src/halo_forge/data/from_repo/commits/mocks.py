@@ -61,8 +61,7 @@ def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dic
         if not new_tests:
             helper_file_call = helper_file_call or fixture_call
         for name, source in new_tests.items():
-            old = old_tests.get(name, "")
-            own_call = _mocked_call(old, source, calls) if source != old else None
+            own_call = _mocked_call(old_tests.get(name, ""), source, calls)
             if call := own_call or fixture_call:
                 call_by_test[name] = call
     mocking = {}
@@ -75,11 +74,9 @@ def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dic
 
 def _mocked_call(before: str, after: str, calls: _Calls) -> str | None:
     """The name of a new or changed call that the test code now mocks, or whose new arguments it checks."""
-    old, new = _mocked_names(before), _mocked_names(after)
-    names = calls.added & set(new - old)  # new calls that have got a mock
-    if after != before and _CHECKS_ARGUMENTS.search(after):
-        names |= (calls.added | calls.changed) & _names_with_new_expectation(before, after)
-    return min(names, default=None)
+    newly_mocked = calls.added & set(_mocked_names(after) - _mocked_names(before))
+    newly_checked = (calls.added | calls.changed) & _names_with_new_expectation(before, after)
+    return min(newly_mocked | newly_checked, default=None)
 
 
 def _mocked_names(source: str) -> Counter[str]:
