@@ -204,7 +204,7 @@ class TaskMaker:
             "id": problem.id,
             "date": commit.date,
             "language": problem.language.value,
-            "time_limit": tests.limit_s,
+            "time_limit": problem.limits.cpu_s,
             "prompt": problem.prompt,
             "repo_commit": commit.model_dump(exclude_defaults=True),
         }

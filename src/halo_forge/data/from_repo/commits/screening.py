@@ -42,16 +42,15 @@ _BUILD_STEP = re.compile(r"build|make|install|setup\.py|meson|\.sh\b")
 
 @dataclass(frozen=True, slots=True)
 class TaskTests:
-    """The names of the tests that pass after a commit, and the task's time limit.
+    """The names of the tests that pass after a commit.
 
     `to_fix` fail before the commit, and `to_keep` pass before it too. `unfair` and `flaky` tests are dropped.
     """
 
     to_fix: frozenset[str]
     to_keep: frozenset[str]
-    unfair: frozenset[str]
-    flaky: frozenset[str]
-    limit_s: float
+    unfair: frozenset[str] = frozenset()
+    flaky: frozenset[str] = frozenset()
 
     def without_unfair(self, names: Set[str]) -> TaskTests:
         unfair = self.unfair | ((self.to_fix | self.to_keep) & names)
@@ -101,8 +100,8 @@ class CommitScreening:
         self._expected = _usable_tests(project_of(problem), after.first)
         self._passing = frozenset[str]() if after.is_truncated else self._names_with_status(Status.PASSED, after.first)
         steps = max(1, math.ceil(_TIME_FACTOR * (after.cpu_s + self._runner.factory.reused_build_s) / _TIME_STEP_S))
-        self._limit_s = float(min(_MAX_TIME_S, _TIME_STEP_S * steps))
-        self.problem = replace(problem, limits=LimitOverrides(self._limit_s))
+        limit_s = float(min(_MAX_TIME_S, _TIME_STEP_S * steps))
+        self.problem = replace(problem, limits=LimitOverrides(limit_s))
 
     def reliable_tests(self) -> TaskTests | LeftOut:
         """The tests that pass after the change and fail without it, or why the commit has none."""
@@ -114,7 +113,7 @@ class CommitScreening:
         self._failed_before = self._names_with_status(Status.FAILED, before.first)
         if to_keep == self._passing:
             return self._why_no_test_fails()
-        tests = TaskTests(self._passing - to_keep, to_keep, frozenset(), frozenset(), self._limit_s)
+        tests = TaskTests(self._passing - to_keep, to_keep)
         if not self._repeats_in_one_sandbox:
             before = self._with_repeats(before, tests)
         tests = tests.without_flaky(self._find_flaky(before, tests) | (self._runner.failing & tests.to_keep))
@@ -159,7 +158,7 @@ class CommitScreening:
             return self._left_out(Reason.OTHER_TESTS, f"{min(tests.to_fix)[:300]} does not pass in the whole suite")
         new_passing = self._passing - known_passing - tests.to_fix - tests.flaky - tests.unfair
         to_fix, to_keep = tests.to_fix & self._passing, (tests.to_keep & self._passing) | new_passing
-        all_tests = replace(tests, to_fix=to_fix, to_keep=to_keep, limit_s=self._limit_s)
+        all_tests = replace(tests, to_fix=to_fix, to_keep=to_keep)
         return all_tests.without_flaky(self._runner.failing & new_passing)
 
     def fair_tests(self, tests: TaskTests, disclosure: Disclosure) -> TaskTests | LeftOut:
@@ -270,7 +269,7 @@ def _rename_tests(tests: TaskTests, earlier: TestRun, later: TestRun) -> TaskTes
     names = {old.name: new.name for old, new in zip(earlier.tests, _align_names(earlier, later).tests, strict=True)}
     groups = (tests.to_fix, tests.to_keep, tests.unfair, tests.flaky)
     to_fix, to_keep, unfair, flaky = (frozenset(names.get(name, name) for name in group) for group in groups)
-    return TaskTests(to_fix, to_keep, unfair, flaky, tests.limit_s)
+    return TaskTests(to_fix, to_keep, unfair, flaky)
 
 
 def _align_names(run: TestRun, first: TestRun) -> TestRun:
