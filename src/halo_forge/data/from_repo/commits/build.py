@@ -15,7 +15,6 @@ from pathlib import Path
 
 from halo_forge.data.from_repo.commits.candidates import Candidates, find_candidates
 from halo_forge.data.from_repo.commits.describing import Describer, destination_note
-from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.maker import Draft, ScreenedCommit, TaskMaker, id_of
 from halo_forge.data.from_repo.commits.missing_requirements import MissingPackages
@@ -23,7 +22,6 @@ from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.rechecking import installed_versions, recheck_tasks
 from halo_forge.data.from_repo.commits.recognition import RecognisedRunners, not_run_note, recognise
 from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
-from halo_forge.data.from_repo.commits.suites import Suites
 from halo_forge.data.from_repo.commits.trees import TreeReader
 from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest
@@ -31,10 +29,7 @@ from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import Cancelled, UserError, pluralise
 from halo_forge.models.registry import find_model
 from halo_forge.problems.projects.objects import OBJECTS, Objects
-from halo_forge.sandbox.base import Tier
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.store.files import store_errors
-from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS, installed_packages, linking_script
 from halo_forge.tasks.function.origins import (
     CommitOrigin,
@@ -45,7 +40,7 @@ from halo_forge.tasks.function.origins import (
     restorer,
     setup_key,
 )
-from halo_forge.tasks.opening import OpenJudge, open_judge
+from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.types.project import Tree
@@ -83,7 +78,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
             note(line)
         stack.enter_context(folder.undoing_on_failure(restorer(log.key)))
         changed = [*_store_dependencies(request, log.key, runners, head.own), *_store_variables(request, log.key)]
-        factories = [_project_factory(request, log.key, suites, judge) for suites in runners.usable]
+        factories = [ProjectFactory(request, log.key, suites, judge) for suites in runners.usable]
         chooser = RunnerChooser(factories, [runner for runner, _ in runners.unusable], head, listener)
         first_runner = chooser.start(candidates.test_files)
         if changed:
@@ -127,15 +122,6 @@ def _first_notes(request: SetRequest, runners: RecognisedRunners, head: Tree, ca
     if runners.python is not None and (line := request.python_note()) is not None:
         yield line
     yield from (not_run_note(runner, head, why) for runner, why in runners.unusable)
-
-
-def _project_factory(request: SetRequest, key: str, suites: Suites, judge: OpenJudge) -> ProjectFactory:
-    arguments = judge.context, judge.tasks.context.versions
-    verifier = CommitVerifier(*arguments)
-    # Incremental builds need the fixed paths of the strict sandbox.
-    is_incremental = suites.build_directories and judge.sandbox.tier is Tier.STRICT and speedups_enabled()
-    quick_verifier = IncrementalVerifier(*arguments) if is_incremental else verifier
-    return ProjectFactory(request, key, suites, judge, verifier, quick_verifier)
 
 
 def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[LogEntry]]:

@@ -6,7 +6,7 @@ import posixpath
 import shutil
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from halo_forge.data.from_repo.commits.change import language_of
 from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
@@ -15,6 +15,8 @@ from halo_forge.data.from_repo.files import import_roots
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import Cancelled, ToolchainError, UserError
 from halo_forge.problems.projects.commits import commit_project
+from halo_forge.sandbox.base import Tier
+from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.opening import OpenJudge
 from halo_forge.types import Problem
@@ -26,7 +28,6 @@ _VERSION_FILES = ("_version.py", "version.py", "__version__.py")
 _DATA_FOLDERS = ("cache", "data", "db", "instance", "log", "logs", "media", "run", "storage", "tmp", "uploads", "var")
 
 
-@dataclass(frozen=True, slots=True)
 class ProjectFactory:
     """Makes the projects of the commits that one runner tests. Safe to use from several threads at once.
 
@@ -36,12 +37,13 @@ class ProjectFactory:
         quick_verifier: gives the same results for the real trees, but may reuse an earlier build.
     """
 
-    request: SetRequest
-    key: str
-    suites: Suites
-    judge: OpenJudge
-    verifier: CommitVerifier
-    quick_verifier: CommitVerifier
+    def __init__(self, request: SetRequest, key: str, suites: Suites, judge: OpenJudge) -> None:
+        self.request, self.key, self.suites, self.judge = request, key, suites, judge
+        arguments = judge.context, judge.tasks.context.versions
+        self.verifier = CommitVerifier(*arguments)
+        # Incremental builds need the fixed paths of the strict sandbox.
+        is_incremental = suites.build_directories and judge.sandbox.tier is Tier.STRICT and speedups_enabled()
+        self.quick_verifier: CommitVerifier = IncrementalVerifier(*arguments) if is_incremental else self.verifier
 
     @property
     def reused_build_s(self) -> float:
