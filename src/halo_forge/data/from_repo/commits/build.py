@@ -89,9 +89,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
 
         last_check = None if old_manifest is None else folder.last_check()
         stack.enter_context(folder.opened(Manifest(inputs=inputs), tree=None, is_new=old_manifest is None))
-        versions: dict[str, str] = {}
-        for factory in factories:
-            versions |= installed_versions(factory, head.own)
+        versions = installed_versions(factories, head.own)
         if old_manifest is not None:
             note(f"resuming the set in {spec.output}; --fresh makes it again")
             folder.forget(Reason.OTHER_TESTS)  # retry these commits: their test runner may work now

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
@@ -21,10 +21,10 @@ _LOCK_FILE = re.compile(r"(?:^|/)(?:package-lock\.json|pnpm-lock\.yaml|yarn\.loc
 _MAX_LISTED_TASKS = 5
 
 
-def installed_versions(factory: ProjectFactory, head: Tree) -> dict[str, str]:
+def installed_versions(factories: Sequence[ProjectFactory], head: Tree) -> dict[str, str]:
     """The versions of the Python packages, by name. For other languages, the hash of each lock file, by its path."""
-    versions = factory.judge.packages
-    if factory.suites.runner.ecosystems:
+    versions = factories[0].judge.packages  # they share one judge
+    if any(factory.suites.runner.ecosystems for factory in factories):
         for path in filter(_LOCK_FILE.search, head.files):
             versions[path] = hashlib.sha256(head.files[path]).hexdigest()[:16]
     return versions
