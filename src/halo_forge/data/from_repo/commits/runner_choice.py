@@ -33,7 +33,9 @@ class RunnerChooser:
         self._unusable = unusable
         self._head = head
         self._listener = listener
-        self._head_results: dict[str, WorkingRunner | UserError] = {}
+        self._untried = list(factories)
+        self._working: dict[ProjectFactory, WorkingRunner] = {}
+        self._errors: dict[ProjectFactory, UserError] = {}
 
     def start(self, changed_tests: Sequence[Sequence[str]]) -> WorkingRunner:
         """Find a runner that works at HEAD, or raise `UserError`.
@@ -43,30 +45,27 @@ class RunnerChooser:
         by_commit = (self._with_most_tests(self._head.own, paths) for paths in changed_tests)
         first = next(filter(None, by_commit), self.factories[0])
         for factory in sorted(self.factories, key=lambda other: other is not first):  # `first`, then the others
-            if isinstance(runner := self._try_on_head(factory), WorkingRunner):
+            self._try_on_head(factory)
+            if factory in self._working:
                 for other in self.factories:
                     self._warn_if_failed(other)
-                return runner
-        error = self._head_results[self.factories[0].suites.runner.name]
-        assert isinstance(error, UserError)
-        raise error
+                return self._working[factory]
+        raise self._errors[self.factories[0]]
 
     def of(self, change: Change, tree: Tree) -> WorkingRunner | None:
         """The runner for a change, given the commit's `tree`; ``None`` if the runner of its tests does not work."""
         if (factory := self._choose(change, tree)) is None:
             return None
-        is_new = factory.suites.runner.name not in self._head_results
-        runner = self._try_on_head(factory)
-        if is_new:
+        if factory in self._untried:
+            self._try_on_head(factory)
             self._warn_if_failed(factory)
-        return runner if isinstance(runner, WorkingRunner) else None
+        return self._working.get(factory)
 
     def note_untried(self) -> None:
         """Tell the user about the runners that no commit has needed."""
-        for runner in (factory.suites.runner for factory in self.factories):
-            if runner.name not in self._head_results:
-                note = not_run_note(runner, self._head.own, "no commit has needed them so far")
-                self._listener(Note(f"note: {note}"))
+        for factory in self._untried:
+            note = not_run_note(factory.suites.runner, self._head.own, "no commit has needed them so far")
+            self._listener(Note(f"note: {note}"))
 
     def _choose(self, change: Change, tree: Tree) -> ProjectFactory | None:
         tests = [edit.path for edit in change.tests]
@@ -84,16 +83,13 @@ class RunnerChooser:
         counts = [sum(map(len, factory.suites.grouped(tree, paths))) for factory in self.factories]
         return self.factories[counts.index(max(counts))] if any(counts) else None
 
-    def _try_on_head(self, factory: ProjectFactory) -> WorkingRunner | UserError:
-        name = factory.suites.runner.name
-        if name not in self._head_results:
-            try:
-                self._head_results[name] = run_head_tests(factory, self._head, self._listener)
-            except UserError as error:
-                self._head_results[name] = error
-        return self._head_results[name]
+    def _try_on_head(self, factory: ProjectFactory) -> None:
+        self._untried.remove(factory)
+        try:
+            self._working[factory] = run_head_tests(factory, self._head, self._listener)
+        except UserError as error:
+            self._errors[factory] = error
 
     def _warn_if_failed(self, factory: ProjectFactory) -> None:
-        runner = factory.suites.runner
-        if isinstance(error := self._head_results.get(runner.name), UserError):
-            self._listener(Note(f"warning: {not_run_note(runner, self._head.own, error)}"))
+        if (error := self._errors.get(factory)) is not None:
+            self._listener(Note(f"warning: {not_run_note(factory.suites.runner, self._head.own, error)}"))
