@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import text_of
-from halo_forge.data.from_repo.commits.runners import DJANGO, PYTEST, UNITTEST, Runner
+from halo_forge.data.from_repo.commits.runners import DJANGO, PYTEST, UNITTEST, Runner, unittest_modules
 from halo_forge.data.from_repo.files import PYTEST_CONFIG_FILES
 from halo_forge.types.project import Tree, is_test_file
 
@@ -90,5 +90,4 @@ def _unittest_arguments(tree: Tree, tests: Collection[str], directory: str) -> s
     top_dirs = sorted({path.partition("/")[0] for path in relative if "/" in path and not path.startswith("../")})
     if all(posixpath.join(directory, name, "__init__.py") in tree.files for name in top_dirs):
         return ""
-    assert UNITTEST.selection is not None
-    return UNITTEST.selection([*sorted(path for path in relative if "/" not in path), *top_dirs])
+    return unittest_modules([*sorted(path for path in relative if "/" not in path), *top_dirs])

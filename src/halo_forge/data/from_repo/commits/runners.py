@@ -141,7 +141,7 @@ def _django_labels(paths: Sequence[str]) -> str:
     return shlex.join(_module(path) if path.endswith(".py") else posixpath.normpath(path) for path in paths)
 
 
-def _unittest_modules(paths: Sequence[str]) -> str:
+def unittest_modules(paths: Sequence[str]) -> str:
     """List the test files explicitly: discovery takes one directory, and names tests differently outside a package."""
     modules = [shlex.quote(_module(path)) for path in paths if path.endswith(".py")]
     directories = [posixpath.normpath(path) for path in paths if not path.endswith(".py")]
@@ -177,7 +177,7 @@ UNITTEST = Runner(
     Language.PYTHON,
     command="python -m unittest",
     test_files=r"(?:^|/)test[^/]*\.py$",
-    selection=_unittest_modules,
+    selection=unittest_modules,
     writes_report=False,
     by_name=_unittest_names,
 )
