@@ -60,16 +60,12 @@ class Runner:
         chosen = self.selection(paths) if paths and self.selection is not None else self.select_all
         return f"{self.command} {chosen}".strip()
 
-    def test(self, paths: Sequence[str]) -> str:
-        """Like `usage`, but the command also writes a report to ``$REPORT``."""
+    def test(self, paths: Sequence[str], edits: Sequence[Edit] = ()) -> str:
+        """Like `usage`, but it writes a report to ``$REPORT``. If it can, it runs only the tests changed by `edits`."""
         if self.name == NODE_TEST:  # Node reads an option after a path as another path
             return f"{self.command} {self.reporting}{self.usage(paths).removeprefix(self.command)}"
-        return self._with_report(self.usage(paths))
-
-    def test_edited(self, paths: Sequence[str], edits: Sequence[Edit]) -> str:
-        """Like `test`, but limited, where possible, to the tests that `edits` change in the files `paths`."""
         extra = self.select_edited(edits) if self.select_edited is not None else ""
-        return self._with_report(f"{self.usage(paths)} {extra}") if extra else self.test(paths)
+        return self._with_report(f"{self.usage(paths)} {extra}".strip())
 
     def test_by_name(self, names: Collection[str], files: Collection[str]) -> str | None:
         """Like `test`, for some reported tests; ``None`` if they can't be selected."""
@@ -145,7 +141,7 @@ def _django_labels(paths: Sequence[str]) -> str:
     return shlex.join(_module(path) if path.endswith(".py") else posixpath.normpath(path) for path in paths)
 
 
-def _unittest_modules(paths: Sequence[str]) -> str:
+def unittest_modules(paths: Sequence[str]) -> str:
     """List the test files explicitly: discovery takes one directory, and names tests differently outside a package."""
     modules = [shlex.quote(_module(path)) for path in paths if path.endswith(".py")]
     directories = [posixpath.normpath(path) for path in paths if not path.endswith(".py")]
@@ -181,7 +177,7 @@ UNITTEST = Runner(
     Language.PYTHON,
     command="python -m unittest",
     test_files=r"(?:^|/)test[^/]*\.py$",
-    selection=_unittest_modules,
+    selection=unittest_modules,
     writes_report=False,
     by_name=_unittest_names,
 )
