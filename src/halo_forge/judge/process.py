@@ -48,22 +48,17 @@ class _PendingAnswers:
         """Judge an answer, unless it was stopped, and send the verdict or the error."""
         self._cancel.use(self._stop_events[number])
         try:
-            if not self._cancel.is_set():
-                self._send(number, self._judge(problem, sample))
-        except Cancelled:
-            pass
-        finally:
-            del self._stop_events[number]
-
-    def _judge(self, problem: Problem, sample: Sample) -> Verdict | HaloForgeError:
-        try:
+            if self._cancel.is_set():
+                return
             if problem.custom is None:  # a problem with a custom judge needs no toolchain
                 self._local_judge.prepare_once(problem.language)
+            self._send(number, judge(self._local_judge.verifier, problem, sample))
         except Cancelled:
-            raise
-        except HaloForgeError as error:
-            return error
-        return judge(self._local_judge.verifier, problem, sample)
+            pass
+        except HaloForgeError as error:  # the language's tools do not work
+            self._send(number, error)
+        finally:
+            del self._stop_events[number]
 
     def _send(self, number: int, result: Verdict | HaloForgeError) -> None:
         with self._send_lock, suppress(OSError):  # the caller has ended
