@@ -8,6 +8,7 @@ from __future__ import annotations
 import itertools
 import os
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
 from multiprocessing.connection import wait
 
@@ -77,8 +78,13 @@ class JudgingClient(ChildConnection):
             return self._pending.pop(number, None)
 
     def _receive_all(self) -> None:
-        while self._receive():
-            pass
+        with suppress(EOFError, OSError):
+            while self._wait_until_readable():
+                number, result = self._connection.recv()
+                if number is None:  # the process could not open its sandbox
+                    self._error = result
+                else:
+                    self._complete(number, result)
         with self._lock:
             self.is_alive = False  # at once, so that the next answer starts a new process
         os.close(self._pidfd)
@@ -89,23 +95,13 @@ class JudgingClient(ChildConnection):
         for number in tuple(self._pending):
             self._complete(number, error)
 
-    def _receive(self) -> bool:
-        """Wait for one message. Returns whether there may be more."""
-        ready = wait([self._connection, self._pidfd], IDLE_S)  # the pidfd is ready once the process has exited
-        if not ready:
+    def _wait_until_readable(self) -> bool:
+        """Returns false if the process has exited without an EOF: a fork of the caller may hold the other end open."""
+        while True:
+            ready = wait([self._connection, self._pidfd], IDLE_S)  # the pidfd is ready once the process has exited
+            if ready:
+                return self._connection in ready
             self._end_if_idle()
-            return True
-        if self._connection not in ready:  # exited without an EOF: a fork of the caller may hold the other end open
-            return False
-        try:
-            number, result = self._connection.recv()
-        except (EOFError, OSError):
-            return False
-        if number is None:  # the process could not open its sandbox
-            self._error = result
-        else:
-            self._complete(number, result)
-        return True
 
     def _end_if_idle(self) -> None:
         with self._lock:
