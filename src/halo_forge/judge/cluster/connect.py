@@ -36,6 +36,6 @@ def open_cluster(
             cluster = ServerCluster(read_urls(address, "--cluster"), job, problems_by_id)
         else:
             cluster = stack.enter_context(closing(RayProcess(address, job, problems_by_id, cancel)))
-        verifier = stack.enter_context(closing(ClusterVerifier(local, job.installation.tools, cluster, cancel)))
+        verifier = stack.enter_context(closing(ClusterVerifier(local, cluster, cancel)))
         verifier.open()
         yield verifier

@@ -115,18 +115,13 @@ class ClusterVerifier:
         tiers: the kinds of sandbox that the judges use, such as ``strict``.
     """
 
-    def __init__(self, inner: Verifier, tools: Mapping[str, str], cluster: Cluster, cancel: threading.Event) -> None:
-        """Create the verifier. `open` starts the judges.
-
-        Args:
-            inner: the local verifier. Every machine opens an identical one.
-            tools: the tool versions that `inner` returned when it was prepared on this machine.
-        """
+    def __init__(self, inner: Verifier, cluster: Cluster, cancel: threading.Event) -> None:
+        """`inner` is the local verifier. When `open` starts the judges, each of them opens an identical one."""
         self.name = inner.name
         self.languages = inner.languages
         self.by_program = judges_by_program(inner)
         self.tiers: set[str] = set()
-        self._tools = tools
+        self._inner = inner
         self._cluster = cluster
         self._cancel = cancel
         self._closed = threading.Event()
@@ -192,8 +187,8 @@ class ClusterVerifier:
             return {**self._cluster.description(), "machines": dict(sorted(self._samples_by_machine.items()))}
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
-        """Return the local tool versions. Machines with other versions are left out, so nothing is checked here."""
-        return self._tools
+        """Return the local tool versions. Machines with other versions are left out."""
+        return self._inner.prepare(languages)
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Have a machine of the cluster judge one sample, and wait for the verdict."""

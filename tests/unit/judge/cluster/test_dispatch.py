@@ -68,7 +68,7 @@ def soon(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def judged(judges: list[Judge], count: int = 200, cancel: threading.Event | None = None) -> list[Verdict]:
     """The verdicts on `count` samples, many at a time."""
-    with closing(ClusterVerifier(Local(), {}, Cluster(judges), cancel or threading.Event())) as verifier:
+    with closing(ClusterVerifier(Local(), Cluster(judges), cancel or threading.Event())) as verifier:
         verifier.open()
         with ThreadPoolExecutor(64) as threads:
             return list(threads.map(lambda index: verifier.verify(PROBLEM, Sample("p", index, "")), range(count)))
@@ -110,7 +110,7 @@ def test_a_sample_that_ends_its_judges_has_no_verdict() -> None:
         return accept(answers)
 
     judge = Judge("a", fails, is_reachable=lambda: True)
-    with closing(ClusterVerifier(Local(), {}, Cluster([judge]), threading.Event())) as verifier:
+    with closing(ClusterVerifier(Local(), Cluster([judge]), threading.Event())) as verifier:
         verifier.open()
         with ThreadPoolExecutor(32) as threads:
             asked = [threads.submit(verifier.verify, PROBLEM, Sample("p", index, "")) for index in range(32)]
