@@ -89,14 +89,13 @@ class RemoteJudge(Protocol):
 class Cluster(Protocol):
     """The machines of a run."""
 
+    description: JSONObject  # what the result records of the cluster, apart from its machines
+
     def new_judges(self) -> Iterable[RemoteJudge]:
         """Judges for the CPUs that have no judge yet, for example because a machine has joined.
 
         Each is started when it is taken from the iterator. Raises `ClusterLost` if there will never be a judge again.
         """
-
-    def description(self) -> JSONObject:
-        """What the result records of the cluster, apart from its machines."""
 
 
 @dataclass(slots=True)
@@ -184,7 +183,7 @@ class ClusterVerifier:
     def description(self) -> JSONObject:
         """The cluster for the result file, with the number of samples that each machine has judged in this session."""
         with self._changed:
-            return {**self._cluster.description(), "machines": dict(sorted(self._samples_by_machine.items()))}
+            return {**self._cluster.description, "machines": dict(sorted(self._samples_by_machine.items()))}
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         """Return the local tool versions. Machines with other versions are left out."""

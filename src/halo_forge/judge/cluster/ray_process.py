@@ -42,13 +42,13 @@ class RayProcess:
     def __init__(self, address: str, job: NodeJob, problems: Mapping[str, Problem], cancel: threading.Event) -> None:
         self._address = address
         self._cancel = cancel
-        self._description: JSONObject | None = None
+        self.description: JSONObject = {}
         self._child = RemoteObject(f"{__name__}:open_client", address, job, problems)
 
     def new_judges(self) -> Iterator[RemoteJudge]:
         try:
             # Fetch the description now: the result needs it, and the cluster may be gone by then.
-            self._description = self._description or self._child.call("description", cancel=self._cancel)
+            self.description = self.description or self._child.call("description", cancel=self._cancel)
             while (judge_info := self._child.call("new_judge", cancel=self._cancel)) is not None:
                 yield RayJudgeProxy(self._child, *judge_info)
         except HostLost as error:
@@ -56,9 +56,6 @@ class RayProcess:
                 f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
                 "resume, repeat the command when 'ray status' shows the cluster again, or without --cluster"
             ) from error
-
-    def description(self) -> JSONObject:
-        return self._description or {}
 
     def close(self) -> None:
         """Leave the cluster."""

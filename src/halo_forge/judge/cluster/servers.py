@@ -49,15 +49,13 @@ class ServerCluster:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
         self.problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
         self.job = job
+        self.description: JSONObject = {}
         self.unused_addresses = set(addresses)  # a closed judge adds its address again, to be reconnected
 
     def new_judges(self) -> Iterator[ServerJudge]:
         for address in tuple(self.unused_addresses):
             self.unused_addresses.discard(address)
             yield ServerJudge(address, self)
-
-    def description(self) -> JSONObject:
-        return {}
 
 
 class ServerJudge:

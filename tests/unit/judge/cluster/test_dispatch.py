@@ -52,13 +52,11 @@ class Judge:
 @dataclass
 class Cluster:
     judges: list[Judge] = field(default_factory=list)
+    description: JSONObject = field(default_factory=dict)
 
     def new_judges(self) -> Iterator[Judge]:
         while self.judges:
             yield self.judges.pop(0)
-
-    def description(self) -> JSONObject:
-        return {}
 
 
 @pytest.fixture(autouse=True)
