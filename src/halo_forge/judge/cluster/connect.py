@@ -21,10 +21,7 @@ def open_cluster(
 ) -> Iterator[ClusterVerifier]:
     """Connect to the Ray cluster or the servers at `address`, and yield a verifier that judges on them.
 
-    All machines judge with the same settings and tools as this one.
-
-    Args:
-        local: the verifier on this machine, which was opened with the job's configuration.
+    All machines judge with the same settings and tools as `local`, which was opened with the job's configuration.
 
     Raises:
         UserError: the cluster cannot be joined, or none of its machines can judge.

@@ -105,10 +105,7 @@ class ServerJudge:
         return [verdicts[answer.sample.key] for answer in answers]
 
     def is_reachable(self) -> bool | None:
-        """Whether this server, which was lost, can judge again; ``None`` if that is not known yet.
-
-        This never returns true: a restarted server may have another version, so it must be closed and reopened.
-        """
+        """Never true: a restarted server may have another version, so it must be closed and reopened."""
         try:
             self._client.get("/health")
         except httpx.HTTPError:
