@@ -69,7 +69,7 @@ class ServerJudge:
         token = os.environ.get("HALO_FORGE_TOKEN")
         self._client = httpx.Client(
             base_url=address,
-            headers={} if token is None else {"Authorization": f"Bearer {token}"},
+            headers={"Authorization": f"Bearer {token}"} if token else {},
             timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),  # a batch may have many slow programs
             transport=httpx.HTTPTransport(socket_options=_KEEP_ALIVE),
         )
