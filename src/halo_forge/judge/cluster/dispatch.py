@@ -89,14 +89,13 @@ class RemoteJudge(Protocol):
 class Cluster(Protocol):
     """The machines of a run."""
 
+    description: JSONObject  # what the result records of the cluster, apart from its machines
+
     def new_judges(self) -> Iterable[RemoteJudge]:
         """Judges for the CPUs that have no judge yet, for example because a machine has joined.
 
         Each is started when it is taken from the iterator. Raises `ClusterLost` if there will never be a judge again.
         """
-
-    def description(self) -> JSONObject:
-        """What the result records of the cluster, apart from its machines."""
 
 
 @dataclass(slots=True)
@@ -115,18 +114,13 @@ class ClusterVerifier:
         tiers: the kinds of sandbox that the judges use, such as ``strict``.
     """
 
-    def __init__(self, inner: Verifier, tools: Mapping[str, str], cluster: Cluster, cancel: threading.Event) -> None:
-        """Create the verifier. `open` starts the judges.
-
-        Args:
-            inner: the local verifier. Every machine opens an identical one.
-            tools: the tool versions that `inner` returned when it was prepared on this machine.
-        """
+    def __init__(self, inner: Verifier, cluster: Cluster, cancel: threading.Event) -> None:
+        """`inner` is the local verifier. When `open` starts the judges, each of them opens an identical one."""
         self.name = inner.name
         self.languages = inner.languages
         self.by_program = judges_by_program(inner)
         self.tiers: set[str] = set()
-        self._tools = tools
+        self._inner = inner
         self._cluster = cluster
         self._cancel = cancel
         self._closed = threading.Event()
@@ -189,11 +183,11 @@ class ClusterVerifier:
     def description(self) -> JSONObject:
         """The cluster for the result file, with the number of samples that each machine has judged in this session."""
         with self._changed:
-            return {**self._cluster.description(), "machines": dict(sorted(self._samples_by_machine.items()))}
+            return {**self._cluster.description, "machines": dict(sorted(self._samples_by_machine.items()))}
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
-        """Return the local tool versions. Machines with other versions are left out, so nothing is checked here."""
-        return self._tools
+        """Return the local tool versions. Machines with other versions are left out."""
+        return self._inner.prepare(languages)
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Have a machine of the cluster judge one sample, and wait for the verdict."""

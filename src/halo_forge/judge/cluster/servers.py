@@ -49,15 +49,13 @@ class ServerCluster:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
         self.problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
         self.job = job
+        self.description: JSONObject = {}
         self.unused_addresses = set(addresses)  # a closed judge adds its address again, to be reconnected
 
     def new_judges(self) -> Iterator[ServerJudge]:
         for address in tuple(self.unused_addresses):
             self.unused_addresses.discard(address)
             yield ServerJudge(address, self)
-
-    def description(self) -> JSONObject:
-        return {}
 
 
 class ServerJudge:
@@ -71,7 +69,7 @@ class ServerJudge:
         token = os.environ.get("HALO_FORGE_TOKEN")
         self._client = httpx.Client(
             base_url=address,
-            headers={} if token is None else {"Authorization": f"Bearer {token}"},
+            headers={"Authorization": f"Bearer {token}"} if token else {},
             timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),  # a batch may have many slow programs
             transport=httpx.HTTPTransport(socket_options=_KEEP_ALIVE),
         )
@@ -107,10 +105,7 @@ class ServerJudge:
         return [verdicts[answer.sample.key] for answer in answers]
 
     def is_reachable(self) -> bool | None:
-        """Whether this server, which was lost, can judge again; ``None`` if that is not known yet.
-
-        This never returns true: a restarted server may have another version, so it must be closed and reopened.
-        """
+        """Never true: a restarted server may have another version, so it must be closed and reopened."""
         try:
             self._client.get("/health")
         except httpx.HTTPError:
