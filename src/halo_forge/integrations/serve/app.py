@@ -141,7 +141,6 @@ class JudgeServer:
                 Route("/metrics", self._metrics),
                 *(() if self.sessions is None else self._session_routes(self.sessions)),
             ],
-            lifespan=self._expiring_sessions,
             max_body_size=MAX_BODY_BYTES,
         )
 
@@ -219,13 +218,6 @@ class JudgeServer:
         if len(stripped_body) == len(body):  # it had no token ids, so `row` is the whole request
             return _json_response(row | result_fields)
         return Response(bodies.with_fields(body, result_fields), media_type="application/json")
-
-    @asynccontextmanager
-    async def _expiring_sessions(self, _: Starlette) -> AsyncIterator[None]:
-        expiry_task = None if self.sessions is None else asyncio.ensure_future(self.sessions.expire())
-        yield
-        if expiry_task is not None:
-            expiry_task.cancel()
 
     async def _handle(
         self, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -21,7 +20,6 @@ from halo_forge.types import JSONObject, Verdict
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME
 
 COOKIE = "halo_forge_session"
-_CHECKS_PER_EXPIRY = 10  # how often idle sessions are looked for within one idle timeout
 MAX_WAITING = 4096  # requests that wait for a free slot; each holds a connection
 _MAX_ENDED = 10_000  # finished sessions that are kept, in case a client repeats /verify
 
@@ -29,7 +27,7 @@ _MAX_ENDED = 10_000  # finished sessions that are kept, in case a client repeats
 @dataclass(slots=True)
 class _Session:
     episode: OpenEpisode
-    last_used_at: float
+    expiry: asyncio.TimerHandle  # closes the session; cancelled while a request is open, and after /verify
     open_requests: int = 0
     failure: str | None = None  # why the session gets no reward
     verdict: asyncio.Future[Verdict | str] | None = None  # set by /verify; a string says why there is no verdict
@@ -78,7 +76,7 @@ class Sessions:
             self._free_slots.release()
             raise
         session_id = secrets.token_urlsafe()
-        self._open[session_id] = _Session(episode, time.monotonic())
+        self._open[session_id] = _Session(episode, self._schedule_expiry(session_id))
         return session_id
 
     async def _wait_for_slot(self) -> None:
@@ -137,14 +135,8 @@ class Sessions:
         self._open.pop(session_id).episode.abandon()
         self._free_slots.release()
 
-    async def expire(self) -> None:
-        """Close idle sessions, until this is cancelled."""
-        while True:
-            await asyncio.sleep(self._idle_s / _CHECKS_PER_EXPIRY)
-            now = time.monotonic()
-            for session_id, session in list(self._open.items()):
-                if not session.open_requests and session.verdict is None and now - session.last_used_at > self._idle_s:
-                    self._close(session_id)
+    def _schedule_expiry(self, session_id: str) -> asyncio.TimerHandle:
+        return asyncio.get_running_loop().call_later(self._idle_s, self._close, session_id)
 
     @contextmanager
     def _use_session(self, session_id: str | None) -> Iterator[_Session]:
@@ -154,9 +146,11 @@ class Sessions:
         if session is None:
             why = f"there is no such session; one ends after {self._idle_s:g} s without a request"
             raise Refused(HTTPStatus.GONE, why)
+        session.expiry.cancel()
         session.open_requests += 1
         try:
             yield session
         finally:
             session.open_requests -= 1
-            session.last_used_at = time.monotonic()
+            if not session.open_requests and session.verdict is None:
+                session.expiry = self._schedule_expiry(session_id)
