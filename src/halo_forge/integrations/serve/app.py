@@ -51,12 +51,13 @@ MAX_OPEN_BYTES = 256 * 1024 * 1024  # memory for all open requests; each counts 
 _RUN_CODE_MARGIN_S = 8.0  # added to the two time limits; verl's client adds 10 s
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
 _STATUS_CLIENT_CLOSED = 499  # nginx's status for a client that disconnected; only the metrics see it
+_STATUS_WHEN_FULL = {"/run_code": HTTPStatus.GATEWAY_TIMEOUT}  # the only status after which verl's client retries
 _LATENCY_BUCKETS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)  # seconds
 _WRONG_TOKEN_MESSAGE = "the token is missing or wrong"
 _INTERNAL_FIELDS = ("problem_id", "index", "program", "same_as", "errors")  # fields of a verdict that only runs need
 
-Handler = Callable[[bytes], Awaitable[Any]]
-"""Takes a request's body, and returns a response or its JSON."""
+Handler = Callable[[Request, bytes], Awaitable[Any]]
+"""Takes a request and its body, and returns a response or its JSON."""
 
 
 class RewardRequest(BaseModel):
@@ -131,8 +132,7 @@ class JudgeServer:
         """The ASGI application."""
         return Starlette(
             routes=[
-                # When the queue is full, respond with 504: it is the only status after which verl's client retries.
-                self._route("/run_code", self._run_code, when_full=HTTPStatus.GATEWAY_TIMEOUT),
+                self._route("/run_code", self._run_code),
                 self._route("/judge", self._judge_answer),
                 self._route("/verdicts", self._judge_samples),
                 self._route("/tools", self._tools),
@@ -144,9 +144,9 @@ class JudgeServer:
             max_body_size=MAX_BODY_BYTES,
         )
 
-    def _route(self, path: str, handler: Handler, *, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE) -> Route:
+    def _route(self, path: str, handler: Handler) -> Route:
         async def answer(request: Request) -> Response:
-            return await self._respond(path, request, self._handle(request, handler, when_full))
+            return await self._respond(path, request, self._handle(request, handler))
 
         return Route(path, answer, methods=["POST"])
 
@@ -172,34 +172,26 @@ class JudgeServer:
         async def seed(request: Request) -> Response:
             return await self._respond("/seed_session", request, self._seed_session(sessions, request))
 
-        async def aggregate(request: Request) -> Response:
-            handler = partial(_aggregate, sessions, request.cookies.get(COOKIE))
-            return await self._respond("/aggregate_metrics", request, self._handle(request, handler))
-
-        async def verify(request: Request) -> Response:
-            handler = partial(self._verify, sessions, request.cookies.get(COOKIE))
-            return await self._respond("/verify", request, self._handle(request, handler))
-
         async def call(request: Request) -> Response:
-            session_id = request.cookies.get(COOKIE)
-            handler = partial(_call_tool, sessions, session_id, request.path_params["tool"])
+            handler = partial(_call_tool, sessions, request.path_params["tool"])
             response = await self._respond("/TOOL", request, self._handle(request, handler))
-            if response.status_code not in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED):
+            status = response.status_code
+            if status not in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED):
                 message = bytes(response.body).decode() or "the client did not wait for it"
-                sessions.fail(session_id, f"a tool call got HTTP status {response.status_code}: {message}")
+                sessions.fail(request.cookies.get(COOKIE), f"a tool call got HTTP status {status}: {message}")
             return response
 
         return [
             Route("/rows", rows),
             Route("/seed_session", seed, methods=["POST"]),
-            Route("/aggregate_metrics", aggregate, methods=["POST"]),
-            Route("/verify", verify, methods=["POST"]),
+            self._route("/aggregate_metrics", partial(_aggregate, sessions)),
+            self._route("/verify", partial(self._verify, sessions)),
             Route("/{tool:path}", call, methods=["POST"]),
         ]
 
     async def _seed_session(self, sessions: Sessions, request: Request) -> Response:
         """Handle ``/seed_session``: start a session for the posted row, and set its cookie."""
-        async with self._admit_request(request, HTTPStatus.SERVICE_UNAVAILABLE) as body:
+        async with self._admit_request(request) as body:
             problem_id = sessions.problem_of(_parse_json_object(body))
         # Release the body and the queue slot before waiting for a free session: the open sessions need them to finish.
         del body
@@ -207,30 +199,29 @@ class JudgeServer:
         response.set_cookie(COOKIE, await _cancel_on_disconnect(request, sessions.seed(problem_id)))
         return response
 
-    async def _verify(self, sessions: Sessions, session_id: str | None, body: bytes) -> Response:
+    async def _verify(self, sessions: Sessions, request: Request, body: bytes) -> Response:
         stripped_body = bodies.without_token_ids(body)
         row = _parse_json_object(stripped_body)
         if not bodies.is_rollout(row):  # the model has called a tool named "verify"
-            return await _call_tool(sessions, session_id, "verify", b"")
-        verdict = await sessions.verify(session_id, row)
+            return await _call_tool(sessions, "verify", request, b"")
+        verdict = await sessions.verify(request.cookies.get(COOKIE), row)
         self._result_counter.labels("/verify", verdict.outcome).inc()
         result_fields = {"reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym expects the request plus these
         if len(stripped_body) == len(body):  # it had no token ids, so `row` is the whole request
             return _json_response(row | result_fields)
         return Response(bodies.with_fields(body, result_fields), media_type="application/json")
 
-    async def _handle(
-        self, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE
-    ) -> Response:
-        async with self._admit_request(request, when_full) as body:
-            answer = await _cancel_on_disconnect(request, handler(body))
+    async def _handle(self, request: Request, handler: Handler) -> Response:
+        async with self._admit_request(request) as body:
+            answer = await _cancel_on_disconnect(request, handler(request, body))
             return answer if isinstance(answer, Response) else _json_response(answer)
 
     @asynccontextmanager
-    async def _admit_request(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
+    async def _admit_request(self, request: Request) -> AsyncIterator[bytes]:
         """Yield a request's body, and count it against the queue and memory limits. Raises `Refused` if not allowed."""
         if not self._is_authorized(request):
             raise Refused(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN_MESSAGE)
+        when_full = _STATUS_WHEN_FULL.get(request.scope["path"], HTTPStatus.SERVICE_UNAVAILABLE)
         if self._open_requests >= self._max_requests:
             async for _ in request.stream():  # clients do not read the response until they have sent everything
                 pass
@@ -284,14 +275,14 @@ class JudgeServer:
                 return False
         return hmac.compare_digest(credentials.encode(), self.token.encode())
 
-    async def _run_code(self, body: bytes) -> JSONObject:
+    async def _run_code(self, _: Request, body: bytes) -> JSONObject:
         request = run_code.RunCodeRequest.model_validate_json(body)
         async with asyncio.timeout(request.compile_timeout + request.run_timeout + _RUN_CODE_MARGIN_S):
             response = await run_code.run_code(self.programs, request)
         self._result_counter.labels("/run_code", response.status).inc()
         return response.model_dump()
 
-    async def _judge_answer(self, body: bytes) -> JSONObject:
+    async def _judge_answer(self, _: Request, body: bytes) -> JSONObject:
         """Handle ``/judge``. The body has ``answer``, the keys of the problem format, and optionally ``feedback``."""
         request = _parse_json_object(body)
         if not isinstance(answer := request.pop("answer", None), str):
@@ -314,7 +305,7 @@ class JudgeServer:
             **feedback_field,
         }
 
-    async def _judge_samples(self, body: bytes) -> JSONObject:
+    async def _judge_samples(self, _: Request, body: bytes) -> JSONObject:
         """Judge answers to one problem for a run on another machine (`halo_forge.judge.cluster.servers`)."""
         request = VerdictsRequest.model_validate(_parse_json_object(body))
         problem = request.whole_problem()
@@ -327,7 +318,7 @@ class JudgeServer:
                 future.cancel()
         return {"verdicts": [asdict(verdict) for verdict in verdicts]}
 
-    async def _tools(self, body: bytes) -> JSONObject:
+    async def _tools(self, _: Request, body: bytes) -> JSONObject:
         """Handle ``/tools``: this machine's versions, sandbox and workers, for a run on another machine."""
         languages = ToolsRequest.model_validate(_parse_json_object(body)).languages
         # Report only the dependencies that are already installed. A request must never trigger an installation.
@@ -341,7 +332,7 @@ class JudgeServer:
             "settings": self.programs.config.changed(),
         }
 
-    async def _get_reward(self, body: bytes) -> JSONObject | float:
+    async def _get_reward(self, _: Request, body: bytes) -> JSONObject | float:
         request = RewardRequest.model_validate(_parse_json_object(body))
         if request.response is not None:  # slime's form; the rest is OpenRLHF's
             return (await self._rewards([request.response], [request.label]))[0]
@@ -405,21 +396,22 @@ async def _response_or_error(work: Awaitable[Response]) -> Response:
         return _error_response(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
 
 
-async def _aggregate(sessions: Sessions, session_id: str | None, body: bytes) -> Response:
+async def _aggregate(sessions: Sessions, request: Request, body: bytes) -> Response:
     rollouts = _parse_json_object(body).get("verify_responses")
     if isinstance(rollouts, list):
         return _json_response(bodies.aggregate(rollouts))
-    if session_id is None:
+    if COOKIE not in request.cookies:
         raise UserError("'verify_responses' is missing, or not a list")
     # The model has called a tool named "aggregate_metrics".
-    return await _call_tool(sessions, session_id, "aggregate_metrics", b"")
+    return await _call_tool(sessions, "aggregate_metrics", request, b"")
 
 
-async def _call_tool(sessions: Sessions, session_id: str | None, tool: str, body: bytes) -> Response:
+async def _call_tool(sessions: Sessions, tool: str, request: Request, body: bytes) -> Response:
     arguments = None
     with suppress(UserError):  # the model wrote the arguments, so they may be invalid
         arguments = _parse_json_object(body)
-    return PlainTextResponse((await sessions.call(session_id, tool, arguments)).encode(errors="replace"))
+    text = await sessions.call(request.cookies.get(COOKIE), tool, arguments)
+    return PlainTextResponse(text.encode(errors="replace"))
 
 
 async def _cancel_on_disconnect(request: Request, work: Awaitable[Any]) -> Any:
