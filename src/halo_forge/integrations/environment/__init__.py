@@ -33,6 +33,7 @@ SETTINGS = (
 )
 """The settings of a run that an environment takes too."""
 EPISODE_OVER = "The episode is over, so the command was not run."
+_episode_keys = itertools.count()
 
 
 class Description(NamedTuple):
@@ -67,6 +68,10 @@ class Environment:
         **{name: name for name in ("prompts", *SETTINGS)},
         "allow_in_process": "allow_in_process=True",
     }
+    # These are not pickled, so a copy starts with the defaults too.
+    _remote: RemoteObject | None = None
+    _rollouts: TrlRollouts | None = None
+    _is_closed = False
 
     def __init__(
         self,
@@ -87,7 +92,6 @@ class Environment:
             spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
             self._opening = (spec, allow_in_process)  # the arguments of `process.open_episodes`
             self._directory = os.getcwd()  # so that a pickled copy resolves relative paths the same way
-            self._reset_process_state()
             remote = self._ensure_process()
             try:
                 self._description: Description = remote.call("description")
@@ -95,18 +99,8 @@ class Environment:
                 remote.close(timeout_s=0)
                 raise
 
-    def _reset_process_state(self) -> None:
-        self._remote: RemoteObject | None = None
-        self._rollouts: TrlRollouts | None = None
-        self._episode_keys = itertools.count()
-        self._is_closed = False
-
     def __getstate__(self) -> dict[str, object]:
         return {name: vars(self)[name] for name in ("_opening", "_directory", "_description")}
-
-    def __setstate__(self, state: dict[str, object]) -> None:
-        vars(self).update(state)
-        self._reset_process_state()
 
     def __enter__(self) -> Self:
         return self
@@ -172,8 +166,7 @@ class Environment:
     def start(self, problem_id: str) -> OpenEpisode:
         """Like `open`, but return at once. If the workspace can't be opened, the episode's methods raise the error."""
         self.check_id(problem_id)
-        first_messages = self._description.prompts[problem_id]
-        return OpenEpisode(self, self._ensure_process(), next(self._episode_keys), problem_id, *first_messages)
+        return OpenEpisode(self, problem_id)
 
     def check_id(self, problem_id: object) -> None:
         """Raise `UserError` unless this is one of `problem_ids`."""
@@ -222,19 +215,16 @@ class OpenEpisode:
         done: whether the agent has used its last step, or has submitted its work as its ``agent_config`` asks.
     """
 
-    def __init__(
-        self, environment: Environment, remote: RemoteObject, key: int, problem_id: str, system_prompt: str, prompt: str
-    ) -> None:
+    def __init__(self, environment: Environment, problem_id: str) -> None:
         self.problem_id = problem_id
-        self.system_prompt = system_prompt
-        self.prompt = prompt
+        self.system_prompt, self.prompt = environment._description.prompts[problem_id]
         self.done = False
         self._environment = environment  # keeps it alive: collecting it would end this episode
-        self._remote = remote
-        self._key = key
+        self._remote = environment._ensure_process()
+        self._key = next(_episode_keys)
         self._command_numbers = itertools.count()
         # `_finalizer.alive` means that the episode is open, and only the first `detach()` returns a true value.
-        self._finalizer = weakref.finalize(self, remote.notify, "close_episode", key)
+        self._finalizer = weakref.finalize(self, self._remote.notify, "close_episode", self._key)
         self._opened = self._submit("open", problem_id)
 
     def __enter__(self) -> Self:
