@@ -14,16 +14,14 @@ import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
+from typing import Any, ClassVar, NamedTuple, Self
 
 from halo_forge._util.child import after_fork
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux, reword_options_in_errors
+from halo_forge.integrations.environment.trl import Agent, TrlRollouts
 from halo_forge.types import JSONObject, Verdict
 from halo_forge.verifiers.config import VERDICT_SETTINGS
-
-if TYPE_CHECKING:
-    from halo_forge.integrations.environment.trl import TrlRollouts
 
 SETTINGS = (
     *("limit", "only", "since", "until", "shuffle", "shard"),
@@ -177,8 +175,6 @@ class Environment:
 
     def for_trl(self) -> object:
         """TRL's ``environment_factory``, for a data set of `rows`."""
-        from halo_forge.integrations.environment.trl import Agent, TrlRollouts
-
         if not self.tools:
             raise UserError("TRL's environments work with tool calls, and this one has the format text; use tools")
         self._rollouts = self._rollouts or TrlRollouts()
