@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 import posixpath
 import re
@@ -37,8 +38,8 @@ class CommitFiles:
     """
 
     tree: Tree
-    submodules: tuple[str, ...] = ()
-    omitted: dict[str, str] = field(default_factory=dict)
+    submodules: tuple[str, ...]
+    omitted: dict[str, str]
 
     @cached_property
     def own(self) -> Tree:
@@ -98,12 +99,10 @@ class TreeReader:
         missing = sorted(set(blobs) - self._blobs.keys())
         names = "".join(f"{blob}\n" for blob in missing).encode()
         output = git(self._root, "cat-file", "--batch=%(objectsize)", stdin=names) if missing else b""
-        position = 0
+        stream = io.BytesIO(output)
         for blob in missing:  # git prints "SIZE\nCONTENT\n" for each
-            start = output.index(b"\n", position) + 1
-            end = start + int(output[position:start])
-            self._blobs[blob] = output[start:end]
-            position = end + 1
+            self._blobs[blob] = stream.read(int(stream.readline()))
+            stream.readline()
 
     def _add_lfs_files(self, builder: _TreeBuilder) -> None:
         for path, pointer in [(path, _LFS_POINTER.match(content)) for path, content in builder.files.items()]:
