@@ -133,19 +133,15 @@ def _compile_result(build: BuildResult) -> CommandResult:
 
 
 def _run_result(execution: Execution) -> CommandResult:
-    stderr = execution.stderr.decode(errors="replace")
+    stdout, stderr = execution.stdout.decode(errors="replace"), execution.stderr.decode(errors="replace")
+    result = CommandResult(execution_time=execution.wall_s, stdout=stdout, stderr=stderr)
     if execution.killed_by in _TIME_LIMITS:
-        status, code = CommandStatus.TIME_LIMIT_EXCEEDED, None
+        result.status = CommandStatus.TIME_LIMIT_EXCEEDED
+    elif execution.killed_by is not None:
+        result.return_code = -SIGKILL
+        result.stderr += f"\nkilled at the limit of its {execution.killed_by}"
+    elif execution.signal is not None:
+        result.return_code = -execution.signal
     else:
-        status, code = CommandStatus.FINISHED, execution.exit_code
-        if execution.killed_by is not None:
-            code, stderr = -SIGKILL, f"{stderr}\nkilled at the limit of its {execution.killed_by}"
-        elif execution.signal is not None:
-            code = -execution.signal
-    return CommandResult(
-        status=status,
-        execution_time=execution.wall_s,
-        return_code=code,
-        stdout=execution.stdout.decode(errors="replace"),
-        stderr=stderr,
-    )
+        result.return_code = execution.exit_code
+    return result
