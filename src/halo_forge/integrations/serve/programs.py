@@ -112,8 +112,9 @@ class ProgramRunner:
 
     async def run(self, command: Command, stdin: str) -> Execution:
         """Run a built program, and kill it on cancellation. Raises `JudgeError` if the sandbox fails."""
-        with_stdin = replace(command, stdin=stdin.encode("utf-8", "surrogatepass"))
-        execution = await self._in_thread(lambda: self._context.run(with_stdin))
+        limits = replace(command.limits, wall_limit_s=command.limits.cpu_s)  # the client stops waiting soon after that
+        command = replace(command, stdin=stdin.encode("utf-8", "surrogatepass"), limits=limits)
+        execution = await self._in_thread(lambda: self._context.run(command))
         # The zygote's runner always writes a result, so an empty one means that it never started.
         if command.zygote is self._python.zygote and not execution.result and execution.killed_by is None:
             raise JudgeError("python did not start in the sandbox")
@@ -142,7 +143,7 @@ class ProgramRunner:
         problem = Problem("-", "", program.language, limits=overrides)  # a placeholder that carries the limits
         if program.language is Language.PYTHON:
             limits = self._context.run_limits(problem, program.code, address_space=self._python.packages is None)
-            command = self._python_command(program, _with_wall_limit(limits))
+            command = self._python_command(program, limits)
             return BuildResult(_with_fetching(command, program.fetched))
         return self._build_with_toolchain(program, problem)
 
@@ -169,7 +170,7 @@ class ProgramRunner:
                 return BuildResult(None, time.monotonic() - started, str(error), error.killed_by)
             wall_s = time.monotonic() - started
             files = {**dict(program.files), **built_files}
-        command = run_command(toolchain, names, files, stdin="", limits=_with_wall_limit(limits))  # `run` adds stdin
+        command = run_command(toolchain, names, files, stdin="", limits=limits)  # `run` adds stdin
         return BuildResult(_with_fetching(command, program.fetched), wall_s)
 
     def _prepare(self, language: Language) -> None:
@@ -218,8 +219,3 @@ def _with_fetching(command: Command, names: tuple[str, ...]) -> Command:
         return command
     argv = ("/bin/sh", "-c", _RUN_AND_FETCH_SCRIPT, "run", RESULT_FD, shlex.join(names), *command.argv)
     return replace(command, argv=argv, wants_result=True)
-
-
-def _with_wall_limit(limits: ResourceLimits) -> ResourceLimits:
-    """Set the wall-clock limit to the CPU limit, because the client stops waiting soon after that time."""
-    return replace(limits, wall_limit_s=limits.cpu_s)
