@@ -54,12 +54,9 @@ def _cached_or_raise(hub_id: str) -> Path:
 
 
 def engine_plan(engine: Engine | Sampler) -> EnginePlan:
-    """The device and the context of an open engine. It may have the attributes ``device`` and ``context_length``."""
+    """The device and the context of an open engine. It may have the attribute ``device``."""
     name = engine.info.engine
     device: str | None = "CPU" if runs_on_this_cpu(engine) else getattr(engine, "device", None)
     if name == SERVER:
         device = "the server's"
-    context = getattr(engine, "context_length", None)
-    if context is None:
-        context = capabilities(engine).context
-    return EnginePlan(name, device, context)
+    return EnginePlan(name, device, capabilities(engine).context)

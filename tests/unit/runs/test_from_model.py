@@ -283,7 +283,7 @@ def test_the_note_on_the_prompts_names_thinking_only_if_the_model_has_it(thinkin
 
 
 def test_the_note_on_the_engine_has_its_device_and_context(engine: FakeEngine) -> None:
-    vars(engine).update(device="GPU", context_length=4096)
+    vars(engine).update(device="GPU", capabilities=Capabilities(context=4096))
     assert opening_notes.engine_note(engine, "why") == Note(
         "engine scripted (1.0): why; device: GPU; context: 4,096 tokens"
     )
