@@ -51,9 +51,10 @@ def machine_gpu() -> MachineGpu | None:
     if any(_ROOT.glob("dev/nvidia[0-9]*")):
         return _nvidia_gpu()
     devices = (_ROOT / "sys/class/drm" / node.name / "device" for node in sorted(_ROOT.glob("dev/dri/renderD*")))
-    device = next((device for device in devices if _text(device / "vendor") == _AMD_PCI_VENDOR), None)
+    device = next((device for device in devices if read_sysfs(device / "vendor") == _AMD_PCI_VENDOR), None)
     if device is not None:
-        return MachineGpu(Vendor.AMD, _text(device / "product_name") or None, _amd_target(), obstacle=_kfd_obstacle())
+        product = read_sysfs(device / "product_name") or None
+        return MachineGpu(Vendor.AMD, product, _amd_target(), obstacle=_kfd_obstacle())
     return _nvidia_gpu() if (_ROOT / "usr/lib/wsl/lib/libcuda.so.1").exists() else None
 
 
@@ -72,7 +73,7 @@ def _amd_target() -> str | None:
     """The architecture of the largest GPU that ROCm's driver knows. There often is an integrated GPU too."""
     sizes_and_names = []
     for file in _ROOT.glob("sys/class/kfd/kfd/topology/nodes/*/properties"):
-        values = {name: int(value) for name, value in re.findall(r"^(\w+) (\d+)$", _text(file), re.MULTILINE)}
+        values = {name: int(value) for name, value in re.findall(r"^(\w+) (\d+)$", read_sysfs(file), re.MULTILINE)}
         if version := values.get("gfx_target_version"):  # 110501 means gfx1151
             name = f"gfx{version // 10_000}{version // 100 % 100:x}{version % 100:x}"
             sizes_and_names.append((values.get("simd_count", 0), name))
@@ -88,7 +89,8 @@ def _kfd_obstacle() -> str | None:
     return None
 
 
-def _text(path: Path) -> str:
+def read_sysfs(path: Path) -> str:
+    """The text of a file in sysfs; empty if it cannot be read."""
     try:
         return path.read_text().strip()
     except (OSError, UnicodeDecodeError):

@@ -25,6 +25,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from halo_forge.models.gpu import read_sysfs
 from halo_forge.results.hardware.session import (
     Device,
     DeviceInfo,
@@ -102,7 +103,7 @@ class AmdGpu:
         self.info = DeviceInfo(
             kind=DeviceKind.GPU,
             id=f"amd-{address}",
-            name=_read_text_or(device / "product_name", f"AMD GPU {address}"),
+            name=read_sysfs(device / "product_name") or f"AMD GPU {address}",
             counter=EnergySource.AMDSMI_COUNTER,
             power=EnergySource.AMD_POWER,
             in_package=_is_in_package(device),
@@ -142,7 +143,7 @@ class AmdGpu:
     def _pids(self) -> frozenset[int]:
         files = self.sys.glob(f"class/kfd/kfd/proc/*/vram_{self.kfd_id}")
         # Unified memory is not counted as any process's VRAM, so on an APU every listed process counts.
-        in_use = [file for file in files if self.info.in_package or _read_text_or(file, "0") != "0"]
+        in_use = [file for file in files if self.info.in_package or read_sysfs(file) not in ("", "0")]
         return frozenset(int(file.parent.name) for file in in_use)
 
 
@@ -165,8 +166,8 @@ def _kfd_id(device: Path, sys: Path) -> str:
     for render in device.glob("drm/renderD*"):
         line = f"drm_render_minor {render.name.removeprefix('renderD')}"
         for node in sys.glob("class/kfd/kfd/topology/nodes/*"):
-            if line in _read_text_or(node / "properties", "").splitlines():
-                return _read_text_or(node / "gpu_id", "")
+            if line in read_sysfs(node / "properties").splitlines():
+                return read_sysfs(node / "gpu_id")
     return ""
 
 
@@ -178,13 +179,6 @@ def _number(path: Path | None, why_none: str = "") -> int:
     if path is None:
         raise FileNotFoundError(why_none)
     return int(path.read_text())
-
-
-def _read_text_or(path: Path, default: str) -> str:
-    try:
-        return path.read_text().strip() or default
-    except (OSError, UnicodeDecodeError):
-        return default
 
 
 def nvidia_gpus() -> Sequence[Device]:
@@ -252,7 +246,7 @@ def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Devic
     """The CPU packages whose energy can be read."""
     # Only whole packages: ``intel-rapl:0:0`` is a part of a package, and ``psys`` covers the whole platform.
     top_zones = [zone for zone in sorted(powercap.glob("intel-rapl:*")) if zone.name.count(":") == 1]
-    names = {zone: _read_text_or(zone / "name", "") for zone in top_zones}
+    names = {zone: read_sysfs(zone / "name") for zone in top_zones}
     zones = [zone for zone, name in names.items() if name.startswith("package")]
     if not zones:
         raise NoDevices("this system has no RAPL (/sys/class/powercap/intel-rapl:*)")
