@@ -129,7 +129,6 @@ def _open_llamacpp(request: EngineRequest) -> Engine:
 
 def _open_checkpoint_engine(request: EngineRequest) -> Engine:
     source, engine = request.source, request.source.engine
-    _require_engine(source)
     limit_openmp_spinning()
     with gc_paused():
         module = import_module(f"halo_forge.models.{engine}.engine")
@@ -279,7 +278,7 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
     try:
         sampler = _open_built_in_engine(request)
     except EngineUnfit as unfit:
-        sampler = _open_built_in_engine(with_fallback(request, unfit))
+        return open_engine(with_fallback(request, unfit))
     can_use_gpu = _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu
     if (warning := unused_gpu_warning(sampler, can_use_gpu)) is not None:
         _log.warning("%s", warning)
