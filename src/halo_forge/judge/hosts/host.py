@@ -25,20 +25,8 @@ class _Episode:
     shell: Shell | None = None
     resources: ExitStack = field(default_factory=ExitStack)
     lock: threading.Lock = field(default_factory=threading.Lock)
-    is_closing: threading.Event = field(default_factory=threading.Event)
-    interrupted: set[int | None] = field(default_factory=set)  # the numbers of the interrupted commands
-
-
-class _CallCancel(threading.Event):
-    """A cancel event that is set once the episode is closing, or its command `number` is interrupted."""
-
-    def __init__(self, episode: _Episode, number: int | None) -> None:
-        super().__init__()
-        self._episode = episode
-        self._number = number
-
-    def is_set(self) -> bool:
-        return self._episode.is_closing.is_set() or self._number in self._episode.interrupted
+    is_closing: bool = False
+    cancel_events: dict[int | None, threading.Event] = field(default_factory=dict)  # by command; `None` for other calls
 
 
 class Host:
@@ -69,7 +57,7 @@ class Host:
     def interrupt(self, key: int, number: int) -> None:
         """Kill a command, or keep it from starting. Its `run` raises `Cancelled`, and the episode stays open."""
         if (episode := self._episodes.get(key)) is not None:
-            episode.interrupted.add(number)
+            episode.cancel_events.setdefault(number, threading.Event()).set()
 
     def is_waiting(self, key: int) -> bool:
         """Whether the episode's workspace is in this process, and its current command is idle."""
@@ -85,7 +73,9 @@ class Host:
     def close_episode(self, key: int) -> None:
         """Remove an episode's workspace, if it has one."""
         episode = self._episodes.setdefault(key, _Episode())
-        episode.is_closing.set()
+        episode.is_closing = True
+        for event in episode.cancel_events.copy().values():
+            event.set()
         with episode.lock:
             episode.resources.close()
             if episode.has_started:  # otherwise `open` has yet to arrive, and must find the episode closed
@@ -104,15 +94,18 @@ class Host:
         if episode is None:
             raise JudgeError("the episode is closed")
         with episode.lock:
-            if episode.is_closing.is_set():
+            # Register the event before the check, so that `close_episode` cannot miss this call.
+            event = episode.cancel_events.setdefault(number, threading.Event())
+            if episode.is_closing:
                 raise JudgeError("the episode is closed")
-            if number in episode.interrupted:
+            if event.is_set():
                 raise Cancelled("stopped")
-            previous_event = self._cancel.use(_CallCancel(episode, number))
+            previous_event = self._cancel.use(event)
             try:
                 yield episode
             finally:
                 self._cancel.use(previous_event)
+                del episode.cancel_events[number]
 
 
 @contextmanager
