@@ -152,19 +152,14 @@ def output_rows(path: Path, ids: Sequence[int]) -> NDArray[np.float32] | None:
     if name not in part_by_tensor:
         return None
     part, tensor = part_by_tensor[name], part_by_tensor[name].tensors[name]
-    width, row_bytes = tensor.shape[0], tensor.bytes_of(tensor.shape[0])
-    if not row_bytes or not all(0 <= token < tensor.shape[-1] for token in ids):
+    row_count, row_bytes = math.prod(tensor.shape[1:]), tensor.bytes_of(tensor.shape[0])
+    if not row_bytes or not all(0 <= token < row_count for token in ids):
         return None
-    rows = np.empty((len(ids), width), np.float32)
-    with part.path.open("rb") as file:
-        for position, token in enumerate(ids):
-            file.seek(part.data_start + tensor.offset + token * row_bytes)
-            packed = np.frombuffer(file.read(row_bytes), np.uint8)
-            try:
-                rows[position] = dequantize(packed, GGMLQuantizationType(tensor.ggml_type))
-            except NotImplementedError:
-                return None
-    return rows
+    packed = np.memmap(part.path, np.uint8, "r", offset=part.data_start + tensor.offset, shape=(row_count, row_bytes))
+    try:
+        return np.asarray(dequantize(packed[list(ids)], GGMLQuantizationType(tensor.ggml_type)), np.float32)
+    except NotImplementedError:
+        return None
 
 
 def _unreadable_error(path: Path, why: object) -> ModelError:
