@@ -5,7 +5,6 @@ Files are stored in halo-forge's own cache. If the hub cannot be reached, a file
 
 from __future__ import annotations
 
-import os
 import tempfile
 import threading
 from collections.abc import Callable, Mapping
@@ -112,9 +111,7 @@ def _check_hash(model: BuiltInModel, file: Path) -> None:
 def keep(model: BuiltInModel, file: Path) -> Path:
     """Check the hash of `file` and move it into the cache. `file` must be on the cache's file system."""
     _check_hash(model, file)
-    target = cache_directory() / model.file
-    os.replace(file, target)  # atomic, because two processes may do this at once
-    return target
+    return file.replace(cache_directory() / model.file)  # atomic, because two processes may do this at once
 
 
 def _download(
