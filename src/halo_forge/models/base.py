@@ -13,6 +13,7 @@ from __future__ import annotations
 import gc
 import hashlib
 import os
+import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -38,6 +39,7 @@ OFF_VALUES: dict[str, float] = {
 """The optional sampling settings (truncations and penalties), each with the value that disables it."""
 LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # the settings that llama.cpp and Ollama name differently
 LLAMACPP_SAMPLER_ORDER = ("penalties", "temperature", "top_k", "top_p", "min_p")
+_HUB_ID = re.compile(r"[\w-][\w.-]*/[\w-][\w.-]*", re.ASCII)  # Qwen/Qwen2.5-Coder-0.5B
 _NOT_IN_IDENTITY = ("protocol", "tries", "needs_chat", "reuses_prompts", "offers_tools")
 
 
@@ -373,6 +375,11 @@ def gc_paused() -> Iterator[None]:
 def is_url(model: str) -> bool:
     """Whether ``--model`` is the address of a server."""
     return model.lower().startswith(("http://", "https://"))
+
+
+def is_hub_id(model: str) -> bool:
+    """Whether `model` has the form of a hub id, ``owner/name``."""
+    return _HUB_ID.fullmatch(model) is not None
 
 
 __getattr__ = _compat.moved_names(__name__)

@@ -63,7 +63,7 @@ def _read_model_settings(source: ModelSource) -> Mapping[str, Any] | None:
         return default_sampling(source.address, api_key(os.environ))
     path = source.path if source.hub_id is None else fetch(source.hub_id)
     if path is not None and path.is_dir():
-        return _checkpoint_values(resolve(path, fetch))
+        return _checkpoint_values(resolve(path))
     if path is not None and path.suffix == ".gguf":
         return {_GGUF_NAMES.get(name, name): value for name, value in read_header(path).sampling.items()}
     return {}

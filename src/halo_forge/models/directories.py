@@ -24,7 +24,8 @@ import yaml
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import ModelError
-from halo_forge.models.base import ModelInfo
+from halo_forge.models import hub
+from halo_forge.models.base import ModelInfo, is_hub_id
 
 MODEL_FILE = "config.json"
 ADAPTER_FILE = "adapter_config.json"
@@ -56,7 +57,6 @@ _CONFIG_FILES = (
     "chat_template.json",
     "tekken.json",
 )
-_HUB_ID = re.compile(r"[\w-][\w.-]*/[\w-][\w.-]*", re.ASCII)  # Qwen/Qwen2.5-Coder-0.5B
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,12 +150,7 @@ def short_name(path: Path) -> str:
     return path.parent.name if path.name in _RESULT_DIRECTORIES else path.name
 
 
-def is_hub_id(model: str) -> bool:
-    """Whether `model` has the form of a hub id, ``owner/name``."""
-    return _HUB_ID.fullmatch(model) is not None
-
-
-def resolve(path: Path, fetch: Callable[[str], Path]) -> Checkpoint:
+def resolve(path: Path, fetch: Callable[[str], Path] = hub.fetch) -> Checkpoint:
     """Find the full model and the adapters that `path` refers to, by following each adapter to its base."""
     adapters: list[Path] = []
     while (path / ADAPTER_FILE).is_file():

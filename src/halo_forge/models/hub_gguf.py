@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError
-from halo_forge.models.directories import is_hub_id
+from halo_forge.models.base import is_hub_id
 from halo_forge.models.gguf import part_names
 
 _TAG = re.compile(r"[\w.+/-]+", re.ASCII)  # Q4_K_M or folder/model.gguf

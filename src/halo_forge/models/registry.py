@@ -30,11 +30,12 @@ from halo_forge.models.base import (
     Sampler,
     SamplingSettings,
     gc_paused,
+    is_hub_id,
     is_url,
     limit_openmp_spinning,
 )
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached
-from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name, step_of
+from halo_forge.models.directories import model_directory, models_in, short_name, step_of
 from halo_forge.models.gguf import file_size
 from halo_forge.models.gpu import machine_gpu
 from halo_forge.models.gpu_advice import install_extra, unused_gpu_warning

@@ -14,7 +14,7 @@ from itertools import chain
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, UserError
-from halo_forge.models import fim, gguf, hub
+from halo_forge.models import fim, gguf
 from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import (
     GGUF_ENGINES,
@@ -386,7 +386,7 @@ class FromModel:
             engine = self._with_fim_template(engine, self._request)
         self._learned = learned_by(source)
         if (path := users_files(source)) is not None and path.is_dir():
-            self._weights = resolve(path, hub.fetch)
+            self._weights = resolve(path)
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None

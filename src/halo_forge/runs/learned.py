@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from halo_forge.errors import ModelError, pluralise, quote
-from halo_forge.models import gguf, hub
+from halo_forge.models import gguf
 from halo_forge.models.directories import GGUF_LEARNED_KEY, LEARNED_FILE, resolve
 from halo_forge.models.preview import users_files
 from halo_forge.models.registry import ModelSource
@@ -39,7 +39,7 @@ def learned_at(path: Path) -> list[Fingerprint]:
     if not path.is_dir():
         return []
 
-    weights, learned = resolve(path, hub.fetch), []
+    weights, learned = resolve(path), []
     for directory in (weights.base, *weights.adapters):  # another trainer's adapter may be on top of our model
         file = directory / LEARNED_FILE
         learned += _decode(file.read_bytes(), file) if file.is_file() else _learned_in_cycle(directory.resolve().parent)

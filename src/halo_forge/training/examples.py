@@ -18,7 +18,6 @@ from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
-from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.token_healing import removed_whitespace
@@ -142,11 +141,11 @@ def read_examples(path: Path) -> list[Example]:
 def context_length(base: Path) -> int:
     from halo_forge.models.transformers.load import context_of, read_config
 
-    return context_of(read_config(resolve(base, fetch)))
+    return context_of(read_config(resolve(base)))
 
 
 def load_tokenizer(base: Path, settings: SamplingSettings) -> PromptTokenizer:
     with gc_paused():
         from halo_forge.models.transformers.load import read_prompt_tokenizer
 
-    return read_prompt_tokenizer(resolve(base, fetch), settings, base)
+    return read_prompt_tokenizer(resolve(base), settings, base)

@@ -9,7 +9,6 @@ from pathlib import Path
 from halo_forge.errors import UserError
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.hub import fetch
 from halo_forge.models.preview import local_path
 from halo_forge.models.registry import ModelSource
 from halo_forge.training.plan import CyclePaths
@@ -40,14 +39,14 @@ class Exporter:
         """Raise `ModelError` if the architecture of `base` needs llama.cpp's converter, and that is missing."""
         from halo_forge.models.gguf_export.convert import check_writer
 
-        check_writer(resolve(base, fetch), self.tools)
+        check_writer(resolve(base), self.tools)
 
     def write(self, model: Path, file: Path) -> None:
         """Write the directory `model` as a GGUF file."""
         from halo_forge.models.gguf_export.convert import write_gguf
 
         original = gguf_file(self.source)
-        write_gguf(resolve(model, fetch), file, self.weights, None, self.tools, lambda stage: None, original)
+        write_gguf(resolve(model), file, self.weights, None, self.tools, lambda stage: None, original)
 
     def export(self, paths: CyclePaths, listener: Listener) -> None:
         """Write the file of a finished training, and say where it is."""

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from halo_forge.models.directories import resolve, short_name
 from halo_forge.models.gguf import read_header
-from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_style import choice_from_metadata
 from halo_forge.runs.outputs import official_outputs, run_outputs, trackers_output
 from halo_forge.store import RunFiles
@@ -23,7 +22,7 @@ _CYCLE_NAME = re.compile(r"cycle_(\d+)")
 
 def model_folders(base: Path) -> list[Path]:
     """The folders from which a model is loaded: that of its full weights, and those of its adapters."""
-    weights = resolve(base, fetch)
+    weights = resolve(base)
     return [weights.base, *weights.adapters]
 
 

@@ -20,7 +20,6 @@ from halo_forge.errors import ChildHung, JudgedDifferently, ModelError, PhaseFai
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
 from halo_forge.models.gpu_advice import require_training_packages
-from halo_forge.models.hub import fetch
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -140,7 +139,7 @@ class Trainer:
 
     def _lineage_of(self, model: Path) -> Sequence[str]:
         """The ids of a model and of those that it was trained from. An untrained model's id is its hash in results."""
-        weights = resolve(model, fetch)
+        weights = resolve(model)
         if recorded_stages := weights.stages():
             return recorded_stages
         gguf_hashes = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]

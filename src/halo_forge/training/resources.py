@@ -9,7 +9,6 @@ from halo_forge._util.cache import free_bytes
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import UserError, pluralise
 from halo_forge.models.directories import resolve, weight_bytes
-from halo_forge.models.hub import fetch
 from halo_forge.training.enums import KeepMerged
 
 OPTIMISER_COPIES = 3  # adapter-sized tensors: the gradient, and AdamW's two moments
@@ -29,7 +28,7 @@ def training_memory(base: Path, tokens: int) -> tuple[float, float]:
     """Roughly the bytes for training on `tokens` at once, in bfloat16 and in float32, with gradient checkpointing."""
     from halo_forge.models.transformers.load import float32_bytes, read_config
 
-    weights = resolve(base, fetch)
+    weights = resolve(base)
     config = read_config(weights)
     parameters, text_config = float32_bytes(weights, config) / 4, config.get_text_config()
     activations = tokens * text_config.hidden_size * (text_config.num_hidden_layers + _LAYER_VECTORS)
@@ -79,4 +78,4 @@ class DiskNeeds:
 
 def model_bytes(base: Path) -> int:
     """The size of a model's weights. The trained model has the same size, unless the base is quantised."""
-    return weight_bytes(resolve(base, fetch).base)
+    return weight_bytes(resolve(base).base)

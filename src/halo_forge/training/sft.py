@@ -17,7 +17,6 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
-from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_style import trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
@@ -200,7 +199,7 @@ def _references(
 def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
     """The encoder of the examples. A base model that has a chat template is trained to chat, as is usual in SFT."""
     if style is PromptStyle.AUTO:
-        style = trained_style(resolve(base, fetch)) or style
+        style = trained_style(resolve(base)) or style
     return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
 
 

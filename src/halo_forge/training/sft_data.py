@@ -22,8 +22,8 @@ from pydantic_core import PydanticCustomError
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge._util.tables import without_null
 from halo_forge.errors import Cancelled, ProblemFileError, SampleFileError, UserError, first_line, pluralise, quote
+from halo_forge.models.base import is_hub_id
 from halo_forge.models.chat_template import QUESTION
-from halo_forge.models.directories import is_hub_id
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fields import Characters, StrictRecord, Text, checked

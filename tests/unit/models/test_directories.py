@@ -10,7 +10,8 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.adapter_caveats import adapter_caveats
-from halo_forge.models.directories import Checkpoint, is_hub_id, resolve
+from halo_forge.models.base import is_hub_id
+from halo_forge.models.directories import Checkpoint, resolve
 
 
 def no_hub(hub_id: str) -> Path:

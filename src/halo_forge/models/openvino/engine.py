@@ -22,7 +22,6 @@ from halo_forge.errors import EngineUnfit
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
-from halo_forge.models.hub import fetch
 from halo_forge.models.openvino.export import export_graph, export_obstacle
 from halo_forge.models.openvino.graph import Graph, PagedSlots, PrefilledBlocks
 from halo_forge.models.prompting import max_sequence_length
@@ -60,7 +59,7 @@ class OpenVinoEngine(DecoderEngine):
 
         The arguments are those of `TransformersEngine`.
         """
-        weights = resolve(path, fetch)
+        weights = resolve(path)
         config = read_config(weights)
         if (reason := export_obstacle(weights, config)) is not None:
             raise EngineUnfit(f"engine openvino cannot run {path}: {reason}; try --engine transformers")

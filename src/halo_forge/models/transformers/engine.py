@@ -25,7 +25,6 @@ from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings, common_prefix_len
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
-from halo_forge.models.hub import fetch
 from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.transformers.load import (
     choose_device,
@@ -66,7 +65,7 @@ class TransformersEngine(DecoderEngine):
 
         The other arguments are fields of `halo_forge.models.registry.EngineRequest`.
         """
-        weights = resolve(path, fetch)
+        weights = resolve(path)
         config = read_config(weights)
         if (reason := unsupported_reason(config, linear=True)) is not None:
             raise ModelError(f"engine transformers cannot run {path}: {reason}; export it to GGUF for llamacpp")

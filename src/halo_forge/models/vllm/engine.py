@@ -32,7 +32,6 @@ import torch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, TemplateRefused
 from halo_forge.models.base import OFF_VALUES, Capabilities, Placement, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
-from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompting import max_sequence_length, refused_by_template, truncate_at_stop
 from halo_forge.models.request_pool import POLL_S, RequestPool
@@ -88,7 +87,7 @@ class VllmEngine:
         The other arguments are fields of `halo_forge.models.registry.EngineRequest`.
         """
         user_options = engine_options({} if options is None else options)
-        weights = resolve(path, fetch)
+        weights = resolve(path)
         config = read_config(weights)
         device = choose_device()
         dtype = str(user_options.pop("dtype", None) or _default_dtype(config, weights, device))

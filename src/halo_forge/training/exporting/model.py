@@ -110,7 +110,7 @@ def export_model(
     if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
     with waiting(listener, f"reading {source.name}"):
-        weights = resolve(source.path or hub.fetch(str(source.hub_id)), hub.fetch)
+        weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
         tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
         identity = _identity(spec, weights, quantization)

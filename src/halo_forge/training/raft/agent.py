@@ -17,7 +17,6 @@ from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.directories import resolve, short_name
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.hub import fetch
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import AUTO, EXTRAS, ModelSource, find_model
@@ -86,7 +85,7 @@ def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
     from halo_forge.models.transformers.load import read_config
 
     try:
-        check_supported(plan.base, read_config(resolve(plan.base, fetch)))
+        check_supported(plan.base, read_config(resolve(plan.base)))
     except NeedsConverter as error:
         what = f"llama.cpp runs a model that calls tools, and {plan.base} cannot be written as GGUF here"
         raise ModelError(f"{what}: {error.reason}; {_advice_without_tools(plan)}") from None

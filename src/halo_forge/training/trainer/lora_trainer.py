@@ -30,7 +30,6 @@ from halo_forge.judge.hosts import capacity
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import resolve
 from halo_forge.models.gpu_advice import torch_on_cpu_warning
-from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers import adapters
 from halo_forge.models.transformers.load import (
@@ -85,7 +84,7 @@ class LoraTrainer:
         self.job = job
         self._report_progress = report_progress
         self.examples = read_examples(job.examples)
-        self.weights = resolve(job.base, fetch)
+        self.weights = resolve(job.base)
         self.config = read_config(self.weights)
         self.tokenizer = read_tokenizer(self.weights)
         longest, context = max((len(e.input_ids) for e in self.examples), default=0), context_of(self.config)
@@ -284,7 +283,7 @@ class LoraTrainer:
     def load_saved(self) -> None:
         """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
         gc.collect()
-        load(resolve(self.job.place / FINAL_MODEL, fetch), self.device, stored_dtype_name(self.config))
+        load(resolve(self.job.place / FINAL_MODEL), self.device, stored_dtype_name(self.config))
 
 
 def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
