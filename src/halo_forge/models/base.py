@@ -181,10 +181,8 @@ class ModelInfo:
     source: str  # the user's ``--model``, resolved: a path, an id, or a URL without credentials
     engine: str  # the engine's name
     engine_version: str  # version of the engine's library
-    # hash of the weights file; for several files, hash of a list with a line ``SHA-256 NAME`` for each
-    sha256: str | None = None
-    # hash of a ``SHA-256 NAME`` list of the configuration, tokenizer and chat template files
-    config_sha256: str | None = None
+    sha256: str | None = None  # hash of the weights; see `directories.Checkpoint.sha256` and `gguf.sha256_of`
+    config_sha256: str | None = None  # hash of the other files; see `directories.Checkpoint.config_sha256`
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
     size_bytes: int | None = None  # total size of the weights files
     stages: tuple[str, ...] = ()  # ids of the stages of its training; see `directories.Checkpoint.stages`
