@@ -13,6 +13,7 @@ from __future__ import annotations
 import gc
 import hashlib
 import os
+import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -38,6 +39,7 @@ OFF_VALUES: dict[str, float] = {
 """The optional sampling settings (truncations and penalties), each with the value that disables it."""
 LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # the settings that llama.cpp and Ollama name differently
 LLAMACPP_SAMPLER_ORDER = ("penalties", "temperature", "top_k", "top_p", "min_p")
+_HUB_ID = re.compile(r"[\w-][\w.-]*/[\w-][\w.-]*", re.ASCII)  # Qwen/Qwen2.5-Coder-0.5B
 _NOT_IN_IDENTITY = ("protocol", "tries", "needs_chat", "reuses_prompts", "offers_tools")
 
 
@@ -179,10 +181,8 @@ class ModelInfo:
     source: str  # the user's ``--model``, resolved: a path, an id, or a URL without credentials
     engine: str  # the engine's name
     engine_version: str  # version of the engine's library
-    # hash of the weights file; for several files, hash of a list with a line ``SHA-256 NAME`` for each
-    sha256: str | None = None
-    # hash of a ``SHA-256 NAME`` list of the configuration, tokenizer and chat template files
-    config_sha256: str | None = None
+    sha256: str | None = None  # hash of the weights; see `directories.Checkpoint.sha256` and `gguf.sha256_of`
+    config_sha256: str | None = None  # hash of the other files; see `directories.Checkpoint.config_sha256`
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
     size_bytes: int | None = None  # total size of the weights files
     stages: tuple[str, ...] = ()  # ids of the stages of its training; see `directories.Checkpoint.stages`
@@ -373,6 +373,11 @@ def gc_paused() -> Iterator[None]:
 def is_url(model: str) -> bool:
     """Whether ``--model`` is the address of a server."""
     return model.lower().startswith(("http://", "https://"))
+
+
+def is_hub_id(model: str) -> bool:
+    """Whether `model` has the form of a hub id, ``owner/name``."""
+    return _HUB_ID.fullmatch(model) is not None
 
 
 __getattr__ = _compat.moved_names(__name__)
