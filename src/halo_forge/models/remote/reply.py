@@ -145,7 +145,7 @@ class ReplyReader:
         text, reasoning = "".join(answer.text), "".join(answer.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
         calls, broken_call = answer.calls.finish()
-        if not answer.calls and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
+        if not calls and not broken_call and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
             broken_call = UNPARSED_CALL  # the finish reason announces a call, but none arrived
         if answer.reason is None and self.is_chat and not calls:
             finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))

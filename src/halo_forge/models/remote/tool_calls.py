@@ -58,9 +58,6 @@ class CallReader:
 
     _calls: list[_PartialCall] = field(default_factory=list)
 
-    def __bool__(self) -> bool:
-        return bool(self._calls)
-
     def add(self, message: dict[str, Any]) -> None:
         """Read a message, a delta, or an item of the Responses API."""
         if message.get("type") == "function_call":
