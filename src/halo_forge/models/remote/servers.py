@@ -91,32 +91,30 @@ async def find_served_model(
         connection_error = ModelError(f"{error}; start the server, or correct its address")
         if address.model is None or dry_run:
             raise connection_error from error
-    if cards and cards[0].get("owned_by") == _LLAMA_SWAP:
-        name = address.model or _only_model(cards, address.base)["id"]
-        if (model := await _behind_llama_swap(client, name)) is not None:
-            return model
-    if address.model is None:
-        return await _from_card(client, _only_model(cards, address.base), cards)
+    name = address.model or _only_model(cards, address.base)
+    is_llama_swap = cards and cards[0].get("owned_by") == _LLAMA_SWAP
+    if is_llama_swap and (model := await _behind_llama_swap(client, name)) is not None:
+        return model
     for card in cards:
-        if _is_named(card, address.model):
+        if _is_named(card, name):
             return await _from_card(client, card, cards)
 
     answered_as = None
     try:
         if dry_run:
-            hint = did_you_mean(address.model, [card["id"] for card in cards])
-            _log.warning("the server does not list '%s'%s; only a real run tests that name", address.model, hint)
+            hint = did_you_mean(name, [card["id"] for card in cards])
+            _log.warning("the server does not list '%s'%s; only a real run tests that name", name, hint)
         else:
-            answered_as = await _send_test_request(client, address.model, style)
+            answered_as = await _send_test_request(client, name, style)
     except RequestRejected as rejected:
         # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
-        is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
+        is_wrong_name = rejected.status not in (400, 422) or name in rejected.message
         if is_wrong_name and not rejected.asks_for_responses_api:
-            raise _no_model_error(rejected, address.base, address.model, cards) from rejected
+            raise _no_model_error(rejected, address.base, name, cards) from rejected
     except EngineError as error:
         if connection_error is not None:  # the list of models failed too, so the server is down
             raise connection_error from error
-    return await _unlisted_model(client, address.model, cards, answered_as)
+    return await _unlisted_model(client, name, cards, answered_as)
 
 
 async def _behind_llama_swap(client: ServerClient, name: str) -> ServedModel | None:
@@ -281,9 +279,9 @@ def _is_named(card: Mapping[str, Any], name: str) -> bool:
     return name in (card["id"], card["id"].removesuffix(":latest"))  # users of Ollama write "name" for "name:latest"
 
 
-def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> Mapping[str, Any]:
+def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> str:
     if len(cards) == 1:
-        return cards[0]
+        return str(cards[0]["id"])
     if not cards:
         raise ModelError(f"the server at {base} has no model; load one, or name it: {base}#NAME")
     raise ModelError(f"the server at {base} has {_names(cards)}; name one: --model {base}#{cards[0]['id']}")
