@@ -11,11 +11,10 @@ import asyncio
 import logging
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
@@ -80,7 +79,7 @@ async def find_served_model(
     client: ServerClient, address: Address, style: PromptStyle, *, dry_run: bool = False
 ) -> ServedModel:
     """Find the requested model and the kind of server. A dry run does not test a model that is not listed."""
-    cards: list[dict[str, Any]] = []
+    cards: list[JSONObject] = []
     connection_error: ModelError | None = None
     try:
         cards = await _list_models(client)
@@ -131,7 +130,7 @@ async def _behind_llama_swap(client: ServerClient, name: str) -> ServedModel | N
 
 
 async def _unlisted_model(
-    client: ServerClient, name: str, cards: Sequence[Mapping[str, Any]], answered_as: str | None
+    client: ServerClient, name: str, cards: Sequence[JSONObject], answered_as: str | None
 ) -> ServedModel:
     card = cards[0] if cards else {"id": name}  # any listed model shows the kind of server
     if len(cards) == 1 and card.get("owned_by") == LLAMACPP.owned_by:  # it answers any name with its only model
@@ -180,7 +179,7 @@ async def ollama_entry(client: ServerClient, route: str, name: str) -> JSONObjec
     return None
 
 
-async def _from_card(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
+async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSONObject]) -> ServedModel:
     """Build a `ServedModel` from `card`. The other `cards` may list aliases of it."""
     name, owner = card["id"], card.get("owned_by")
     kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
@@ -252,7 +251,7 @@ def rejection_error(rejected: RequestRejected, base: str, model: str | None, opt
     return ModelError(f"the server at {base} refuses: {rejected.message}; {advice}")
 
 
-async def _list_models(client: ServerClient) -> list[dict[str, Any]]:
+async def _list_models(client: ServerClient) -> list[JSONObject]:
     url, about = f"{client.base}/models", "the list of its models"
     try:
         cards = (await client.get(url, about)).get("data")
@@ -275,11 +274,11 @@ async def _send_test_request(client: ServerClient, model: str, style: PromptStyl
     return choice.model
 
 
-def _is_named(card: Mapping[str, Any], name: str) -> bool:
+def _is_named(card: JSONObject, name: str) -> bool:
     return name in (card["id"], card["id"].removesuffix(":latest"))  # users of Ollama write "name" for "name:latest"
 
 
-def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> str:
+def _only_model(cards: Sequence[JSONObject], base: str) -> str:
     if len(cards) == 1:
         return str(cards[0]["id"])
     if not cards:
@@ -287,13 +286,13 @@ def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> str:
     raise ModelError(f"the server at {base} has {_names(cards)}; name one: --model {base}#{cards[0]['id']}")
 
 
-def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Sequence[Mapping[str, Any]]) -> ModelError:
+def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Sequence[JSONObject]) -> ModelError:
     if not cards or rejected.status in (*_UNAUTHORIZED_STATUSES, _PAYMENT_REQUIRED):
         return rejection_error(rejected, base, model)
     hint = did_you_mean(model, [card["id"] for card in cards])
     return ModelError(f"the server at {base} has no model '{model}'{hint}; it has {_names(cards)} ({rejected.message})")
 
 
-def _names(cards: Sequence[Mapping[str, Any]]) -> str:
+def _names(cards: Sequence[JSONObject]) -> str:
     more = f" and {len(cards) - _MAX_SHOWN_MODELS} more" if len(cards) > _MAX_SHOWN_MODELS else ""
     return ", ".join(card["id"] for card in cards[:_MAX_SHOWN_MODELS]) + more

@@ -11,7 +11,6 @@ import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import groupby, pairwise
-from typing import Any
 
 from halo_forge.models.messages import ToolCall, as_object, as_objects
 from halo_forge.models.remote.failures import count_in
@@ -58,7 +57,7 @@ class CallReader:
 
     _calls: list[_PartialCall] = field(default_factory=list)
 
-    def add(self, message: dict[str, Any]) -> None:
+    def add(self, message: JSONObject) -> None:
         """Read a message, a delta, or an item of the Responses API."""
         if message.get("type") == "function_call":
             self._add_chunk({"index": len(self._calls), "id": message.get("call_id"), "function": message})
@@ -67,7 +66,7 @@ class CallReader:
         for call in as_objects(message.get("tool_calls")):
             self._add_chunk(call)
 
-    def _add_chunk(self, chunk: dict[str, Any]) -> None:
+    def _add_chunk(self, chunk: JSONObject) -> None:
         function = as_object(chunk.get("function"))
         index = count_in(chunk, "index")
         call_id = str(chunk.get("id") or "")
