@@ -11,11 +11,10 @@ import asyncio
 import logging
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
@@ -80,7 +79,7 @@ async def find_served_model(
     client: ServerClient, address: Address, style: PromptStyle, *, dry_run: bool = False
 ) -> ServedModel:
     """Find the requested model and the kind of server. A dry run does not test a model that is not listed."""
-    cards: list[dict[str, Any]] = []
+    cards: list[JSONObject] = []
     connection_error: ModelError | None = None
     try:
         cards = await _list_models(client)
@@ -91,32 +90,30 @@ async def find_served_model(
         connection_error = ModelError(f"{error}; start the server, or correct its address")
         if address.model is None or dry_run:
             raise connection_error from error
-    if cards and cards[0].get("owned_by") == _LLAMA_SWAP:
-        name = address.model or _only_model(cards, address.base)["id"]
-        if (model := await _behind_llama_swap(client, name)) is not None:
-            return model
-    if address.model is None:
-        return await _from_card(client, _only_model(cards, address.base), cards)
+    name = address.model or _only_model(cards, address.base)
+    is_llama_swap = cards and cards[0].get("owned_by") == _LLAMA_SWAP
+    if is_llama_swap and (model := await _behind_llama_swap(client, name)) is not None:
+        return model
     for card in cards:
-        if _is_named(card, address.model):
+        if _is_named(card, name):
             return await _from_card(client, card, cards)
 
     answered_as = None
     try:
         if dry_run:
-            hint = did_you_mean(address.model, [card["id"] for card in cards])
-            _log.warning("the server does not list '%s'%s; only a real run tests that name", address.model, hint)
+            hint = did_you_mean(name, [card["id"] for card in cards])
+            _log.warning("the server does not list '%s'%s; only a real run tests that name", name, hint)
         else:
-            answered_as = await _send_test_request(client, address.model, style)
+            answered_as = await _send_test_request(client, name, style)
     except RequestRejected as rejected:
         # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
-        is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
+        is_wrong_name = rejected.status not in (400, 422) or name in rejected.message
         if is_wrong_name and not rejected.asks_for_responses_api:
-            raise _no_model_error(rejected, address.base, address.model, cards) from rejected
+            raise _no_model_error(rejected, address.base, name, cards) from rejected
     except EngineError as error:
         if connection_error is not None:  # the list of models failed too, so the server is down
             raise connection_error from error
-    return await _unlisted_model(client, address.model, cards, answered_as)
+    return await _unlisted_model(client, name, cards, answered_as)
 
 
 async def _behind_llama_swap(client: ServerClient, name: str) -> ServedModel | None:
@@ -133,7 +130,7 @@ async def _behind_llama_swap(client: ServerClient, name: str) -> ServedModel | N
 
 
 async def _unlisted_model(
-    client: ServerClient, name: str, cards: Sequence[Mapping[str, Any]], answered_as: str | None
+    client: ServerClient, name: str, cards: Sequence[JSONObject], answered_as: str | None
 ) -> ServedModel:
     card = cards[0] if cards else {"id": name}  # any listed model shows the kind of server
     if len(cards) == 1 and card.get("owned_by") == LLAMACPP.owned_by:  # it answers any name with its only model
@@ -182,7 +179,7 @@ async def ollama_entry(client: ServerClient, route: str, name: str) -> JSONObjec
     return None
 
 
-async def _from_card(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
+async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSONObject]) -> ServedModel:
     """Build a `ServedModel` from `card`. The other `cards` may list aliases of it."""
     name, owner = card["id"], card.get("owned_by")
     kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
@@ -254,7 +251,7 @@ def rejection_error(rejected: RequestRejected, base: str, model: str | None, opt
     return ModelError(f"the server at {base} refuses: {rejected.message}; {advice}")
 
 
-async def _list_models(client: ServerClient) -> list[dict[str, Any]]:
+async def _list_models(client: ServerClient) -> list[JSONObject]:
     url, about = f"{client.base}/models", "the list of its models"
     try:
         cards = (await client.get(url, about)).get("data")
@@ -277,25 +274,25 @@ async def _send_test_request(client: ServerClient, model: str, style: PromptStyl
     return choice.model
 
 
-def _is_named(card: Mapping[str, Any], name: str) -> bool:
+def _is_named(card: JSONObject, name: str) -> bool:
     return name in (card["id"], card["id"].removesuffix(":latest"))  # users of Ollama write "name" for "name:latest"
 
 
-def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> Mapping[str, Any]:
+def _only_model(cards: Sequence[JSONObject], base: str) -> str:
     if len(cards) == 1:
-        return cards[0]
+        return str(cards[0]["id"])
     if not cards:
         raise ModelError(f"the server at {base} has no model; load one, or name it: {base}#NAME")
     raise ModelError(f"the server at {base} has {_names(cards)}; name one: --model {base}#{cards[0]['id']}")
 
 
-def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Sequence[Mapping[str, Any]]) -> ModelError:
+def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Sequence[JSONObject]) -> ModelError:
     if not cards or rejected.status in (*_UNAUTHORIZED_STATUSES, _PAYMENT_REQUIRED):
         return rejection_error(rejected, base, model)
     hint = did_you_mean(model, [card["id"] for card in cards])
     return ModelError(f"the server at {base} has no model '{model}'{hint}; it has {_names(cards)} ({rejected.message})")
 
 
-def _names(cards: Sequence[Mapping[str, Any]]) -> str:
+def _names(cards: Sequence[JSONObject]) -> str:
     more = f" and {len(cards) - _MAX_SHOWN_MODELS} more" if len(cards) > _MAX_SHOWN_MODELS else ""
     return ", ".join(card["id"] for card in cards[:_MAX_SHOWN_MODELS]) + more
