@@ -10,6 +10,7 @@ import email.utils
 import re
 import time
 from contextlib import suppress
+from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
 import httpx
@@ -146,22 +147,15 @@ class RequestRejected(Exception):
         return self.status in (400, 404) and _ONLY_RESPONSES.search(self._searched_text) is not None
 
 
+@dataclass(eq=False)
 class TransientError(Exception):
-    """An error that may be temporary.
+    """An error that may be temporary."""
 
-    Attributes:
-        busy: whether the server is working but overloaded.
-        retry_after_s: how long the server asks to wait before the next attempt.
-        may_be_refusal: whether the server stated the error itself, and this request may be its cause.
-    """
-
-    def __init__(
-        self, message: str, *, busy: bool = False, retry_after_s: float = 0.0, may_be_refusal: bool = False
-    ) -> None:
-        super().__init__(message)
-        self.may_be_refusal = may_be_refusal
-        self.busy = busy
-        self.retry_after_s = retry_after_s
+    message: str  # pass it by position, so that `str` returns it
+    _: KW_ONLY
+    busy: bool = False  # whether the server is working but overloaded
+    retry_after_s: float = 0.0  # how long the server asks to wait before the next attempt
+    may_be_refusal: bool = False  # whether the server stated the error itself, and this request may be its cause
 
 
 class AnswerFailed(TransientError):
