@@ -17,7 +17,6 @@ import json
 import logging
 import math
 import random
-import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
@@ -46,6 +45,7 @@ T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger(__name__)
+_tls_context = functools.cache(httpx.create_ssl_context)  # a context is slow to create
 
 _CONNECT_TIMEOUT_S = 10.0
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
@@ -118,7 +118,6 @@ class ServerClient:
         self._key = key
         self._warned_at = -math.inf
         self.is_local = address.is_local
-        self._tls = _tls_context(trust_env=not address.is_local)
         # One client for each concurrent request: a shared connection pool checks every connection on each request.
         # With 128 open connections that took 7 ms of CPU time per request, against 1.5 ms this way.
         self._idle_clients: list[httpx.AsyncClient] = []
@@ -290,14 +289,9 @@ class ServerClient:
     def _new_client(self) -> httpx.AsyncClient:
         return httpx.AsyncClient(
             timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),
-            verify=self._tls,
+            verify=_tls_context(trust_env=not self.is_local),
             trust_env=not self.is_local,  # proxies are not meant for servers on this machine
         )
-
-
-@functools.cache  # slow to create
-def _tls_context(*, trust_env: bool) -> ssl.SSLContext:
-    return httpx.create_ssl_context(trust_env=trust_env)
 
 
 async def _events(response: httpx.Response) -> AsyncIterator[bytes]:
