@@ -38,15 +38,16 @@ class LoadBalancer:
     """An `Engine` that distributes requests over several servers with the same model."""
 
     def __init__(self, engines: Sequence[OpenAIEngine]) -> None:
-        """Take over the engines. Raises `ModelError` if their models or their kinds of server differ."""
+        """Take over the engines. If their models or kinds of server differ, close them and raise `ModelError`."""
+        self._engines = engines
         first = engines[0].info
         for other in (engine.info for engine in engines[1:]):
             if replace(other, source=first.source) != first:
+                self.close()
                 raise ModelError(
                     f"the servers differ: {first.source} has {first.name} ({first.engine_version}), and {other.source} "
                     f"{other.name} ({other.engine_version})"
                 )
-        self._engines = engines
         self.settings = engines[0].settings
         self.info = replace(first, source=", ".join(engine.info.source for engine in engines))
 
@@ -99,7 +100,7 @@ def open_load_balancer(open_one: Callable[[Address], OpenAIEngine], addresses: S
     """Open an engine for each address. Servers that do not answer are left out, unless none does."""
     engines: list[OpenAIEngine] = []
     errors: list[ModelError] = []
-    with ThreadPoolExecutor(min(_MAX_PARALLEL_CONNECTS, len(addresses))) as threads:
+    with ThreadPoolExecutor(_MAX_PARALLEL_CONNECTS) as threads:
         for future in [threads.submit(open_one, address) for address in addresses]:
             try:
                 engines.append(future.result())
@@ -109,12 +110,7 @@ def open_load_balancer(open_one: Callable[[Address], OpenAIEngine], addresses: S
         raise errors[0]
     for failure in errors:
         _log.warning("left out: %s", failure)
-    try:
-        return LoadBalancer(engines)
-    except ModelError:
-        for engine in engines:
-            engine.close()
-        raise
+    return LoadBalancer(engines)
 
 
 class _Dispatcher:
