@@ -39,7 +39,7 @@ class SlotAffinity(Iterator[Request]):
         self._requests = iter(requests)
         self._slots = slots
         self._queues: list[_SlotQueue] = []
-        self._postponed: list[tuple[str, Request]] = []  # (prefix, request) while another slot has that prefix
+        self._postponed: dict[str, list[Request]] = {}  # prefix -> the requests that wait for a slot with it
         self._prompt_count = 0  # prompts taken from `requests` so far
         self._no_more_requests = False
 
@@ -61,10 +61,9 @@ class SlotAffinity(Iterator[Request]):
     def _idle_queue(self) -> _SlotQueue | None:
         """A queue whose slot is free, and has cached the next sample's prompt or prefix. Empty queues are removed."""
         for queue in [queue for queue in self._queues if queue.running is None]:
-            same_prefix = [request for prefix, request in self._postponed if prefix == queue.prefix]
+            same_prefix = self._postponed.get(queue.prefix)
             if not queue.waiting.count and same_prefix:  # its prompt is done, and its slot still has the prefix
-                queue.waiting = same_prefix[0]
-                self._postponed.remove((queue.prefix, queue.waiting))
+                queue.waiting = same_prefix.pop(0)
             if queue.waiting.count:
                 return queue
             self._queues.remove(queue)
@@ -81,10 +80,9 @@ class SlotAffinity(Iterator[Request]):
             self._prompt_count += 1
             prefix = request.prompt.shared_start()
             is_in_use = bool(prefix) and any(queue.prefix == prefix for queue in self._queues)
-            postponed_count = sum(prefix == other for other, _ in self._postponed) if is_in_use else 0
-            if not is_in_use or postponed_count >= _PROMPTS_FOR_EXTRA_SLOT:
+            if not is_in_use or len(self._postponed.get(prefix, ())) >= _PROMPTS_FOR_EXTRA_SLOT:
                 return _SlotQueue(prefix, request)
-            self._postponed.append((prefix, request))
+            self._postponed.setdefault(prefix, []).append(request)
         self._no_more_requests = request is None
         return None
 
