@@ -82,7 +82,7 @@ class Stream:
                 self._finish(offset, FinishReason.CONTEXT, Usage(error.get("n_prompt_tokens"), completion=0))
         elif prompt.tools and reports_broken_call(message):
             self._finish_unparsed()
-        elif self.request.count == 1 and self.missing == 1 and _is_caused_by_model_text(message, prompt):
+        elif self.request.count == 1 and _is_caused_by_model_text(message, prompt):
             self.missing = 0
             self.deliver(self.request.refused(message)[0])
         else:

@@ -77,7 +77,7 @@ class RequestRejected(Exception):
         context: length of the model's context, if the server reports it.
     """
 
-    def __init__(self, status: int, message: str, details: JSONObject, request: str = "") -> None:
+    def __init__(self, status: int, message: str, details: JSONObject, request: str) -> None:
         """`request` is the text that was sent. Quotes from it are ignored when the error is classified."""
         super().__init__(message)
         self.status = status
@@ -280,7 +280,7 @@ def _error_message(response: httpx.Response, content: JSONObject | None) -> str:
 def _retry_after(header: str) -> float:
     """Seconds to wait, from a number or a date (RFC 9110, 10.2.3); 0 if the header is neither."""
     with suppress(ValueError):
-        return max(0.0, float(header.strip() or 0))
+        return max(0.0, float(header))
     with suppress(ValueError, OverflowError):
         return max(0.0, email.utils.parsedate_to_datetime(header).timestamp() - time.time())
     return 0.0
