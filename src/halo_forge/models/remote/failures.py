@@ -10,6 +10,7 @@ import email.utils
 import re
 import time
 from contextlib import suppress
+from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
 import httpx
@@ -76,7 +77,7 @@ class RequestRejected(Exception):
         context: length of the model's context, if the server reports it.
     """
 
-    def __init__(self, status: int, message: str, details: JSONObject, request: str = "") -> None:
+    def __init__(self, status: int, message: str, details: JSONObject, request: str) -> None:
         """`request` is the text that was sent. Quotes from it are ignored when the error is classified."""
         super().__init__(message)
         self.status = status
@@ -146,22 +147,15 @@ class RequestRejected(Exception):
         return self.status in (400, 404) and _ONLY_RESPONSES.search(self._searched_text) is not None
 
 
+@dataclass(eq=False)
 class TransientError(Exception):
-    """An error that may be temporary.
+    """An error that may be temporary."""
 
-    Attributes:
-        busy: whether the server is working but overloaded.
-        retry_after_s: how long the server asks to wait before the next attempt.
-        may_be_refusal: whether the server stated the error itself, and this request may be its cause.
-    """
-
-    def __init__(
-        self, message: str, *, busy: bool = False, retry_after_s: float = 0.0, may_be_refusal: bool = False
-    ) -> None:
-        super().__init__(message)
-        self.may_be_refusal = may_be_refusal
-        self.busy = busy
-        self.retry_after_s = retry_after_s
+    message: str  # pass it by position, so that `str` returns it
+    _: KW_ONLY
+    busy: bool = False  # whether the server is working but overloaded
+    retry_after_s: float = 0.0  # how long the server asks to wait before the next attempt
+    may_be_refusal: bool = False  # whether the server stated the error itself, and this request may be its cause
 
 
 class AnswerFailed(TransientError):
@@ -286,7 +280,7 @@ def _error_message(response: httpx.Response, content: JSONObject | None) -> str:
 def _retry_after(header: str) -> float:
     """Seconds to wait, from a number or a date (RFC 9110, 10.2.3); 0 if the header is neither."""
     with suppress(ValueError):
-        return max(0.0, float(header.strip() or 0))
+        return max(0.0, float(header))
     with suppress(ValueError, OverflowError):
         return max(0.0, email.utils.parsedate_to_datetime(header).timestamp() - time.time())
     return 0.0
