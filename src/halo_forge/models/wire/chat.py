@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from halo_forge.models.messages import Message, Prompt, as_objects
 from halo_forge.models.wire.anthropic import BLOCKS_KEY
@@ -101,12 +100,10 @@ class EchoReader:
         return {**self._fields, "content": [thought, {"type": "text", "text": text}] if text else [thought]}
 
 
-def _join_blocks(pieces: Iterable[Any]) -> list[JSONObject]:
+def _join_blocks(pieces: list[object]) -> list[JSONObject]:
     """Whole blocks of thinking from their pieces. A signature comes last, and is valid only with all of its text."""
     blocks: list[JSONObject] = []
-    for piece in pieces:
-        if not isinstance(piece, dict):
-            continue
+    for piece in as_objects(pieces):
         block = _block_continued_by(piece, blocks)
         if block is None:
             blocks.append(dict(piece))
