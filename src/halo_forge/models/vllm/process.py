@@ -105,8 +105,6 @@ class VllmProcess:
 
     def close(self, timeout_s: float) -> None:
         """End the process and all that it started, by force after `timeout_s`. May be called twice."""
-        if self._log.closed:
-            return
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         with suppress(BrokenPipeError):
