@@ -144,11 +144,9 @@ def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
     """Merge leading system messages into one, and turn later ones into user text, as most chat templates require."""
     groups: list[list[Message]] = []  # each becomes one message, with the role of its first
     for message in messages:
-        if message.role != "system":
-            groups.append([message])
-        elif not message.content:
+        if message.role == "system" and not message.content:
             continue
-        elif not groups:
+        if message.role != "system" or not groups:
             groups.append([message])
         elif groups[-1][0].role in ("system", "user"):
             groups[-1].append(message)
