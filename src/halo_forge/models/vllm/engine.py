@@ -81,11 +81,7 @@ class VllmEngine:
     ) -> None:
         """Read configuration and tokenizer; `load_model` starts vLLM.
 
-        Args:
-            source: where the model came from, for the result file; by default the path.
-            options: fields of vLLM's ``EngineArgs``, as text.
-
-        The other arguments are fields of `halo_forge.models.registry.EngineRequest`.
+        `options` are fields of vLLM's ``EngineArgs``, as text. The other arguments are those of `TransformersEngine`.
         """
         user_options = engine_options({} if options is None else options)
         weights = resolve(path, fetch)
