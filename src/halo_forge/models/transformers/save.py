@@ -34,9 +34,8 @@ def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection
     model.generation_config = transformers.GenerationConfig()
     model.save_pretrained(directory)
     _write_json(directory / _GENERATION_CONFIG, generation)
-    _write_json(
-        directory / MODEL_FILE, _update_config(_read_json(directory / MODEL_FILE), _read_json(source.base / MODEL_FILE))
-    )
+    config = _update_config(_read_json(directory / MODEL_FILE), _read_json(source.base / MODEL_FILE))
+    _write_json(directory / MODEL_FILE, config)
 
     read_tokenizer(source).save_pretrained(directory)
     for name in (_SENTENCEPIECE, *(_PROCESSOR_FILES if takes_images(model.config) else ())):
