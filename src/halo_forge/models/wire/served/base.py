@@ -92,7 +92,7 @@ def incoming(
     choice: str | ToolChoice | None,
     form: Format | None,
     stop: Iterable[str],
-    is_streamed: bool | None,
+    is_streamed: bool,
 ) -> Incoming:
     """Build an `Incoming`. Not every engine can enforce a tool choice or a format, so they become instructions."""
     if not isinstance(choice, ToolChoice):
@@ -102,7 +102,7 @@ def incoming(
     offered = () if choice.type == "none" else tuple(tools)
     instructions = [_tool_choice_instruction(choice) if offered else "", _format_instruction(form or Format())]
     conversation = with_one_system_message([*messages, *(Message("system", text) for text in instructions)])
-    return Incoming(conversation, offered, tuple(stop), bool(is_streamed), reader.unknown, reader.value_count)
+    return Incoming(conversation, offered, tuple(stop), is_streamed, reader.unknown, reader.value_count)
 
 
 def _tool_choice_instruction(choice: ToolChoice) -> str:
@@ -144,11 +144,9 @@ def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
     """Merge leading system messages into one, and turn later ones into user text, as most chat templates require."""
     groups: list[list[Message]] = []  # each becomes one message, with the role of its first
     for message in messages:
-        if message.role != "system":
-            groups.append([message])
-        elif not message.content:
+        if message.role == "system" and not message.content:
             continue
-        elif not groups:
+        if message.role != "system" or not groups:
             groups.append([message])
         elif groups[-1][0].role in ("system", "user"):
             groups[-1].append(message)
