@@ -1,11 +1,9 @@
-"""Reads existing samples, which ``benchmark score`` judges.
+"""Reads existing samples, which ``benchmark score`` judges (docs/reference/formats.md).
 
 `formats` reads files of JSONL or JSON, and `folder` reads the folders of EvalPlus and MultiPL-E.
 
-Any file may be compressed with gzip. A sample names its problem by id, or by a different spelling of the id (`ids`). If
-an id occurs several times, each occurrence is a separate sample of the problem. The samples of a problem are numbered
-0, 1, … in the order of the file, unless they have an ``index``. Any text is valid, even if it is empty or contains half
-a surrogate pair, because it is a model's unchanged output.
+The samples of a problem are numbered 0, 1, … in the order of the file, unless they have an ``index``. Any text is
+valid, even if it is empty or contains half a surrogate pair, because it is a model's unchanged output.
 
 JSONL is read as a stream. Only the current line, one count per problem and the given indices are in memory. A JSON list
 is read as a whole, up to a maximum size.

@@ -1,10 +1,6 @@
-"""Reads a folder of samples, in the layout of EvalPlus or MultiPL-E.
+"""Reads a folder of samples, in the layout of EvalPlus or MultiPL-E (docs/reference/formats.md).
 
-- EvalPlus has one folder per problem, named after its id with ``_`` for ``/`` (``HumanEval_0``). It contains whole
-  programs, ``0.py``, ``1.py``, …; other languages have their own extensions. The programs are read in numerical order,
-  and files with other names are ignored.
-- MultiPL-E has one file of completions per problem, ``NAME.json`` or ``NAME.json.gz``. ``NAME.results.json`` is
-  ignored.
+Files with other names are ignored, such as MultiPL-E's ``NAME.results.json``.
 """
 
 from __future__ import annotations

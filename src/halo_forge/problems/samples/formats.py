@@ -1,24 +1,9 @@
-"""Parses the formats of sample files. They are detected by content, and a file has one format throughout.
+"""Parses the formats of sample files, which docs/reference/formats.md lists. They are detected by content.
 
-- A plain sample has one text, as HumanEval and halo-forge itself write them. It names its problem under ``task_id``,
-  ``problem_id``, ``question_id`` or ``id``. If several of these texts are present, the first one counts:
-
-  - ``solution``: a whole program;
-  - ``completion``: the continuation of the problem's prompt, or a solution if that prompt is prose;
-  - ``text``: halo-forge's own key, with ``form`` (``solution`` by default) and ``index``.
-
-  ``index`` is only read with ``text``. If one sample of a problem has it, all of them must. ``n_tokens``,
-  ``prompt_tokens``, ``think_tokens``, ``finish_reason`` and ``seed`` are kept if their values are valid. Invalid values
-  are dropped without an error, because other tools use different values.
-- A prediction for SWE-bench has ``instance_id`` and ``model_patch``. The file may also be one object with the
-  predictions by id.
-- LiveCodeBench and MultiPL-E have a list of texts per problem; see `LIST_FORMATS`.
-- ``generations.json`` of bigcode-evaluation-harness is a JSON list with one list of whole programs per problem. It does
-  not name the problems. It must therefore have one list for each problem of the set, or for each problem within the
-  limit, in the same order.
-
-Other keys are ignored, even if they repeat the problem, because samples are judged by the problem set that the user
-chose. The spelling of an id (`halo_forge.problems.ids`) must match only one problem.
+A plain sample has one text: the first of `TEXT_KEYS` that is present. ``text`` is halo-forge's own key, and only with
+it are ``form`` (``solution`` by default) and ``index`` read. Token counts, ``finish_reason`` and ``seed`` are kept if
+they are valid, and else dropped without an error, because other tools use different values. Other keys are ignored,
+even if they repeat the problem, because samples are judged by the problem set that the user chose.
 """
 
 from __future__ import annotations
@@ -169,6 +154,7 @@ def _format_name(key: str | None) -> str:
 
 
 def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet) -> Iterator[GivenSample]:
+    """The samples of ``generations.json``. It names no problems, so it must cover the whole set or the selection."""
     lists = list(items)
     chosen = [problem.id for problem in problem_set.problems]
     problems = problem_set.order or chosen
