@@ -14,6 +14,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from halo_forge._util.text import indent_of
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import quote
 from halo_forge.problems.fields import ClosedRecord, Text
@@ -106,4 +107,4 @@ def source_lines(source: bytes) -> list[str]:
 def placeholder_for(body: list[str]) -> str:
     """The line that replaces a function's body: `PLACEHOLDER`, indented like that body."""
     code = next((line for line in body if line.strip() and not line.lstrip().startswith("#")), "")
-    return code.removesuffix(code.lstrip()) + PLACEHOLDER
+    return indent_of(code) + PLACEHOLDER
