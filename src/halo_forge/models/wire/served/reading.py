@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import json
 import math
-import re
 import typing
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple, TypeVar
@@ -54,7 +53,6 @@ MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file
 _IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
 _EMPTY_VALUES: tuple[object, ...] = (None, False, "", [], {})  # an unknown field with such a value is not reported
 _MEDIA_PLACEHOLDER = {"type": "text", "text": "[A part that is not text was left out.]"}
-_SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")  # a JSON escape such as \ud83d
 _RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
 
 
@@ -193,12 +191,9 @@ class RequestReader:
 
 def _decode_json(text: bytes) -> Any:
     """A JSON value that can be sent on and stored: without lone surrogates, and with finite numbers."""
-    try:
-        return msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeDecodeError):  # msgspec refuses NaN, 1e999, lone surrogates and invalid UTF-8
-        value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite_float)
+    value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite_float)
     # JavaScript writes a lone surrogate if it cuts a text within an emoji.
-    return encodable(value) if _SURROGATE.search(text) else value
+    return encodable(value)
 
 
 def _finite_float(text: str) -> float | str:
