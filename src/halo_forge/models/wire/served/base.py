@@ -102,7 +102,7 @@ def incoming(
     offered = () if choice.type == "none" else tuple(tools)
     instructions = [_tool_choice_instruction(choice) if offered else "", _format_instruction(form or Format())]
     conversation = with_one_system_message([*messages, *(Message("system", text) for text in instructions)])
-    return Incoming(conversation, offered, tuple(stop), bool(is_streamed), reader.unknown, reader.value_count)
+    return Incoming(conversation, offered, tuple(stop), bool(is_streamed), tuple(reader.unknown), reader.value_count)
 
 
 def _tool_choice_instruction(choice: ToolChoice) -> str:

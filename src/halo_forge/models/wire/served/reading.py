@@ -112,17 +112,12 @@ class RequestReader:
 
     def __init__(self) -> None:
         self.value_count = 0  # JSON values read so far
-        self._unknown: dict[Unknown, None] = {}  # an ordered set
-
-    @property
-    def unknown(self) -> tuple[Unknown, ...]:
-        """The unknown fields and types that were reported, in order."""
-        return tuple(self._unknown)
+        self.unknown: dict[Unknown, None] = {}  # the fields and types that were reported, as an ordered set
 
     def report(self, kind: str, name: str) -> None:
         """Record an unknown field or type; see `Unknown`."""
-        if len(self._unknown) < MAX_UNKNOWN:
-            self._unknown[Unknown(kind, name[:100])] = None
+        if len(self.unknown) < MAX_UNKNOWN:
+            self.unknown[Unknown(kind, name[:100])] = None
 
     def request(self, body: bytes, shape: type[_RequestObjectT]) -> _RequestObjectT:
         """The request's JSON as `shape`."""
@@ -208,6 +203,6 @@ def _field_classes(shape: type[RequestObject]) -> dict[str, type[RequestObject] 
 
 def _request_class_in(annotation: Any) -> type[RequestObject] | None:
     """The first `RequestObject` class in a type, such as `ContentPart` in ``str | list[ContentPart] | None``."""
-    if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, RequestObject):
+    if isinstance(annotation, type) and issubclass(annotation, RequestObject):
         return annotation
     return next(filter(None, map(_request_class_in, typing.get_args(annotation))), None)
