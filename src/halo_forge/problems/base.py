@@ -221,8 +221,6 @@ def build_set(
             builder.is_read_whole = False
             break
     full_set = builder.problem_set(name, origin, form.limits)
-    if selection == ALL:
-        return full_set
     return full_set._subset(tuple(builder.problems[index] for index in selector.ordered(admitted_positions)))
 
 
