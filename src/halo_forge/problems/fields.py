@@ -24,21 +24,19 @@ from halo_forge._util.text_fields import Text as Text
 from halo_forge.errors import closest, json_type, quote
 from halo_forge.types import JSONObject
 
-STRICT = ConfigDict(strict=True, extra="ignore", frozen=True, defer_build=True)
-
 Model = TypeVar("Model", bound=BaseModel)
 
 
 class StrictRecord(BaseModel):
     """Base class of the records of all formats."""
 
-    model_config = STRICT
+    model_config = ConfigDict(strict=True, extra="ignore", frozen=True, defer_build=True)
 
 
-class ClosedRecord(BaseModel):
+class ClosedRecord(StrictRecord):
     """Base class of the nested records, in which an unknown key is an error: ignoring it would give wrong verdicts."""
 
-    model_config = STRICT | ConfigDict(extra="forbid")
+    model_config = ConfigDict(extra="forbid")
 
 
 def _identifier(value: str) -> str:
