@@ -1,15 +1,14 @@
 """BigCodeBench: Python functions that use many libraries, each with a unittest test case.
 
 Zhuo et al., "BigCodeBench: Benchmarking Code Generation with Diverse Function Calls and Complex Instructions", 2024,
-arXiv:2406.15877. The keys are ``task_id``, ``complete_prompt``, ``instruct_prompt``, ``code_prompt``,
-``canonical_solution``, ``test`` and ``entry_point``.
+arXiv:2406.15877. docs/reference/formats.md describes the keys and the limits.
 
 There are two prompts for each problem. `FORMAT` asks for the completion of a program (``complete_prompt``), and
 `INSTRUCT_FORMAT` describes the task in natural language (``instruct_prompt``). ``code_prompt`` is the start of the
 program without its description. As in the original harness, every answer can use its imports and constants.
 
 The tests patch libraries, seed random number generators and inspect figures, so they run in the answer's process, as in
-the original. As there, ``os``, ``sys`` and ``environ`` are already imported, and the time limit is 240 s.
+the original.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from halo_forge.types import Framework, Language, Limits, Problem, SampleForm
 
 _IGNORED_KEYS = frozenset({"doc_struct", "libs"})
 LIMITS = Limits(cpu_s=240.0, memory_mb=4096)
-_PREAMBLE = "import os, sys\nfrom os import environ\n"
+_PREAMBLE = "import os, sys\nfrom os import environ\n"  # as in the original harness
 
 
 class BigCodeBenchRecord(StrictRecord):

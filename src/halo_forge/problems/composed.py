@@ -1,12 +1,9 @@
-"""The built-in set ``composed``: small Python tasks for training a model.
+"""The built-in set ``composed``: small Python tasks for training a model (docs/reference/formats.md).
 
 A task is a chain of one to three simple operations on a list, a string, a dict or numbers. ``tools/composed`` generates
 the tasks, with assertions that distinguish the reference solution from wrong versions of it.
 
-``composed`` has 200 problems, and ``composed:N`` has N. A shorter set is the beginning of a longer one.
-
-The tasks are easy and similar, because they are meant for training. They say little about how good a model is. Problems
-with the same `Problem.concept` differ only in numbers, letters and names.
+Problems with the same `Problem.concept` differ only in numbers, letters and names.
 """
 
 from __future__ import annotations
