@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import json
 import math
-import re
 import typing
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple, TypeVar
@@ -54,7 +53,6 @@ MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file
 _IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
 _EMPTY_VALUES: tuple[object, ...] = (None, False, "", [], {})  # an unknown field with such a value is not reported
 _MEDIA_PLACEHOLDER = {"type": "text", "text": "[A part that is not text was left out.]"}
-_SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")  # a JSON escape such as \ud83d
 _RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
 
 
@@ -114,17 +112,12 @@ class RequestReader:
 
     def __init__(self) -> None:
         self.value_count = 0  # JSON values read so far
-        self._unknown: dict[Unknown, None] = {}  # an ordered set
-
-    @property
-    def unknown(self) -> tuple[Unknown, ...]:
-        """The unknown fields and types that were reported, in order."""
-        return tuple(self._unknown)
+        self.unknown: dict[Unknown, None] = {}  # the fields and types that were reported, as an ordered set
 
     def report(self, kind: str, name: str) -> None:
         """Record an unknown field or type; see `Unknown`."""
-        if len(self._unknown) < MAX_UNKNOWN:
-            self._unknown[Unknown(kind, name[:100])] = None
+        if len(self.unknown) < MAX_UNKNOWN:
+            self.unknown[Unknown(kind, name[:100])] = None
 
     def request(self, body: bytes, shape: type[_RequestObjectT]) -> _RequestObjectT:
         """The request's JSON as `shape`."""
@@ -193,12 +186,9 @@ class RequestReader:
 
 def _decode_json(text: bytes) -> Any:
     """A JSON value that can be sent on and stored: without lone surrogates, and with finite numbers."""
-    try:
-        return msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeDecodeError):  # msgspec refuses NaN, 1e999, lone surrogates and invalid UTF-8
-        value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite_float)
+    value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite_float)
     # JavaScript writes a lone surrogate if it cuts a text within an emoji.
-    return encodable(value) if _SURROGATE.search(text) else value
+    return encodable(value)
 
 
 def _finite_float(text: str) -> float | str:
@@ -213,6 +203,6 @@ def _field_classes(shape: type[RequestObject]) -> dict[str, type[RequestObject] 
 
 def _request_class_in(annotation: Any) -> type[RequestObject] | None:
     """The first `RequestObject` class in a type, such as `ContentPart` in ``str | list[ContentPart] | None``."""
-    if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, RequestObject):
+    if isinstance(annotation, type) and issubclass(annotation, RequestObject):
         return annotation
     return next(filter(None, map(_request_class_in, typing.get_args(annotation))), None)
