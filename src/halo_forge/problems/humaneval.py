@@ -38,7 +38,6 @@ from halo_forge.types import Language, Problem, SampleForm
 from halo_forge.types.languages import NAMES
 
 NAME = "humaneval"
-PACKAGE = "human-eval"
 _SHA256 = "b796127e635a67f93fb35c04f4cb03cf06f38c8072ee7cee8833d7bee06979ef"
 
 
@@ -68,7 +67,7 @@ def load() -> ProblemSet:
         raise source.invalid("its data file differs from the one that OpenAI published; install halo-forge again")
 
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as stream:
-        return build_set(NAME, f"openai/{PACKAGE}", read_records(stream, source), FORMAT, source)
+        return build_set(NAME, "openai/human-eval", read_records(stream, source), FORMAT, source)
 
 
 def to_problem(record: Record, source: Source) -> Problem:

@@ -36,6 +36,7 @@ from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 
 LIMITS = Limits(cpu_s=6.0, memory_mb=1024)
+_ENCODED_KEYS = frozenset({"public_test_cases", "private_test_cases", "metadata"})  # read by `_decode_field`
 _IGNORED_KEYS = frozenset({"question_title", "platform", "contest_id", "contest_date"})
 _MODULES = (
     "string re datetime collections heapq bisect copy math random statistics itertools functools operator io sys json "
@@ -51,9 +52,6 @@ class LiveCodeBenchRecord(StrictRecord):
     question_content: Code
     starter_code: Characters = ""
     difficulty: Label | None = None
-    public_test_cases: Any = None
-    private_test_cases: Any = None
-    metadata: Any = None
 
 
 class CaseRecord(StrictRecord):
@@ -150,7 +148,7 @@ def _decode_field(key: str, record: Record, source: Source) -> Any:
 
 
 FORMAT = Format(
-    keys=frozenset(LiveCodeBenchRecord.model_fields) | _IGNORED_KEYS,
+    keys=frozenset(LiveCodeBenchRecord.model_fields) | _ENCODED_KEYS | _IGNORED_KEYS,
     recognises=lambda row: "question_content" in row,
     to_problem=to_problem,
     limits=LIMITS,

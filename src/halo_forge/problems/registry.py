@@ -72,13 +72,12 @@ def _plugin_format(first: JSONObject, source: Source) -> Format | None:
     """The first plug-in format that recognises a file by its first object, or ``None``."""
     for entry in metadata.entry_points(group=_PLUGIN_FORMATS):
         try:
-            form = entry.load()
+            form: Format = entry.load()
             recognised = form.recognises(first)
         except Exception as error:
             raise _failure(entry, error, source) from error
         if recognised:
-            guarded_form: Format = replace(form, to_problem=partial(_convert_with_plugin, entry, form))
-            return guarded_form
+            return replace(form, to_problem=partial(_convert_with_plugin, entry, form))
     return None
 
 
