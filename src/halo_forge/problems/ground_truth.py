@@ -16,7 +16,7 @@ from halo_forge._util.files import Record, Source
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import jsonl
 from halo_forge.problems.datasets.unpack import Unreadable, decode_value
-from halo_forge.types import Checker, JSONObject, Language, Limits, Match, Problem, SampleForm, TestStyle
+from halo_forge.types import Checker, JSONObject, Language, Limits, Problem, SampleForm, TestStyle
 from halo_forge.types.languages import NAMES
 from halo_forge.types.project import Project
 
@@ -92,7 +92,7 @@ def _problem_keys(problem: Problem, limits: Limits) -> JSONObject:
     if problem.test_style is TestStyle.OUTPUT:
         comparison = problem.comparison
         keys |= {"comparison": comparison.match.value, "case_sensitive": comparison.case_sensitive}
-        if comparison.match in (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS):
+        if comparison.match in jsonl.TOLERANT_MATCHES:
             keys["tolerance"] = comparison.tolerance
     if problem.custom is not None:
         keys |= {"command": problem.custom.command, "files": dict(problem.custom.files)}

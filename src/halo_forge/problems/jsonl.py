@@ -272,7 +272,7 @@ def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None
     return None
 
 
-_TOLERANT_MATCHES = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
+TOLERANT_MATCHES = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
 _PREREQUISITES = {  # each key is valid only together with at least one of the listed keys
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
@@ -302,7 +302,7 @@ def with_defaults(keys: JSONObject, defaults: JSONObject, other_fields: JSONObje
     if "checker" in merged or "interactor" in merged:
         unusable |= {"comparison", "case_sensitive"}
     # A default tolerance does not apply to the problem's own comparison, nor to a derived one that is exact.
-    is_exact = "comparison" not in defaults and "comparison" in merged and merged["comparison"] not in _TOLERANT_MATCHES
+    is_exact = "comparison" not in defaults and "comparison" in merged and merged["comparison"] not in TOLERANT_MATCHES
     if "comparison" in keys or "comparison" in unusable or is_exact:
         unusable.add("tolerance")
     return {key: value for key, value in defaults.items() if key not in unusable} | keys
@@ -315,7 +315,7 @@ def _is_plain_name(name: str) -> bool:
 def _comparison(fields: ProblemRecord) -> OutputComparison:
     match = _to_enum(Match, "comparison", fields.comparison or Match.LINES)
     case_sensitive = fields.case_sensitive is not False
-    if match in _TOLERANT_MATCHES:
+    if match in TOLERANT_MATCHES:
         tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
         relative_tolerance = 0.0 if match is Match.NUMERIC else tolerance  # `Match.NUMERIC` does not read it
         return OutputComparison(match, tolerance, case_sensitive, relative_tolerance)
