@@ -1,11 +1,7 @@
 """halo-forge's own JSONL format, with one problem per line.
 
-docs/reference/formats.md describes the keys. ``prompt`` is the only required one.
-
-``temperature``, ``top_p``, ``max_tokens`` and ``system_prompt`` override the benchmark's settings. If a problem has no
-expected output, tests or command, its answer only has to compile. ``null`` means the same as a missing key. Strings
-must not be empty, except ``stdin``, ``expected_output``, ``system_prompt`` and the contents of ``files``. Unknown keys
-are ignored, with a warning if one resembles a known key.
+docs/reference/formats.md describes the keys. ``null`` means the same as a missing key. Strings must not be empty,
+except ``stdin``, ``expected_output``, ``system_prompt`` and the contents of ``files``.
 
 A run also stores a shortened copy of its problems in this format, so that people can read its samples later. Long
 texts are truncated, and only the first cases are kept. That copy therefore cannot be used for judging.

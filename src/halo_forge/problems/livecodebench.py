@@ -1,24 +1,12 @@
 """LiveCodeBench's code generation problems, from programming contests.
 
 Jain et al., "LiveCodeBench: Holistic and Contamination Free Evaluation of Large Language Models for Code", 2024,
-arXiv:2403.07974. The keys are ``question_id``, ``question_content``, ``starter_code``, ``difficulty``,
-``public_test_cases``, ``private_test_cases`` and ``metadata``. All answers are Python. The difficulty is also the
-category, because LiveCodeBench breaks its results down by difficulty.
+arXiv:2403.07974. docs/reference/formats.md has its keys, and the rules by which it is judged. All answers are Python.
 
-There are two kinds of problem, and both use the public and the private tests:
+An answer is either a program that is run on each input, or a function that is called with each input. The function is
+named by ``func_name`` in the metadata, and is a method of ``Solution`` or a bare function.
 
-- A program is run on each input. Its output is compared line by line, and lines of numbers as decimals
-  (`Match.DECIMALS`).
-- A function, named by ``func_name`` in the metadata, is called with each input. It is a method of ``Solution`` or a
-  bare function.
-
-The default limits are 6 s per test and 1024 MB. The memory limit is AtCoder's; LiveCodeBench itself has none.
-
-As in LiveCodeBench, much of the standard library is imported before a solution, because the prompt asks for a bare
-class or program. ``List`` and ``deque`` work without an import. Integers may have 50,000 digits.
-
-Private tests are JSON, or JSON in a pickled string that is compressed with zlib and encoded in base64. The pickle is
-never executed: its opcodes are read, and must be those of a single string.
+Private tests are JSON, or JSON in a compressed pickle, which `unpickle` reads without executing it.
 """
 
 from __future__ import annotations
@@ -35,9 +23,10 @@ from halo_forge.problems.fields import Characters, Code, Identifier, Label, Stri
 from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 
-LIMITS = Limits(cpu_s=6.0, memory_mb=1024)
+LIMITS = Limits(cpu_s=6.0, memory_mb=1024)  # the memory limit is AtCoder's; LiveCodeBench itself has none
 _ENCODED_KEYS = frozenset({"public_test_cases", "private_test_cases", "metadata"})  # read by `_decode_field`
 _IGNORED_KEYS = frozenset({"question_title", "platform", "contest_id", "contest_date"})
+# Imported before a solution, as in LiveCodeBench, because the prompt asks for a bare class or program.
 _MODULES = (
     "string re datetime collections heapq bisect copy math random statistics itertools functools operator io sys json "
     "builtins typing"

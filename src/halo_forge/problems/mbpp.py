@@ -1,14 +1,11 @@
 """MBPP: small Python tasks, each described in a sentence and tested by a few asserts.
 
 Austin et al., "Program Synthesis with Large Language Models", 2021, arXiv:2108.07732. Both published files are
-supported: ``mbpp.jsonl`` (keys ``text``, ``code``, ``test_list``, ``test_setup_code``) and ``sanitized-mbpp.json``
-(``prompt`` and ``test_imports`` instead of ``text`` and ``test_setup_code``). Ids have the form ``Mbpp/2``, as in
-EvalPlus.
+supported. docs/reference/formats.md lists their keys.
 
 The prompt is the task's text followed by its tests, as in the paper and in later evaluations of MBPP, because the
-text alone does not name the function. The tests consist of the imports, the set-up code and ``test_list``.
-``challenge_test_list`` is not used, as in the paper. `Problem.entry_point` is the function that the first assert calls,
-preferably one that the reference solution defines.
+text alone does not name the function. `Problem.entry_point` is the function that the first assert calls, preferably one
+that the reference solution defines.
 """
 
 from __future__ import annotations

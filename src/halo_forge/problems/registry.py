@@ -2,13 +2,7 @@
 
 `BUILT_IN` lists the built-in sets, and `halo_forge.problems.rows` lists the formats. A name is looked up in this order:
 built-in sets (including ``composed:N``), plug-ins, named benchmarks, files, and data sets of the Hugging Face hub.
-The first object of a file determines its format.
-
-Plug-ins register entry points in two groups:
-
-- ``halo_forge.problems``: a function without arguments that returns a `ProblemSet`. The entry point's name is the name
-  of the set.
-- ``halo_forge.formats``: a `Format`. These are tried before the built-in formats.
+The first object of a file determines its format. docs/reference/plugins.md describes the entry points of plug-ins.
 """
 
 from __future__ import annotations
