@@ -1,11 +1,7 @@
 """halo-forge's own JSONL format, with one problem per line.
 
-docs/reference/formats.md describes the keys. ``prompt`` is the only required one.
-
-``temperature``, ``top_p``, ``max_tokens`` and ``system_prompt`` override the benchmark's settings. If a problem has no
-expected output, tests or command, its answer only has to compile. ``null`` means the same as a missing key. Strings
-must not be empty, except ``stdin``, ``expected_output``, ``system_prompt`` and the contents of ``files``. Unknown keys
-are ignored, with a warning if one resembles a known key.
+docs/reference/formats.md describes the keys. ``null`` means the same as a missing key. Strings must not be empty,
+except ``stdin``, ``expected_output``, ``system_prompt`` and the contents of ``files``.
 
 A run also stores a shortened copy of its problems in this format, so that people can read its samples later. Long
 texts are truncated, and only the first cases are kept. That copy therefore cannot be used for judging.
@@ -272,7 +268,7 @@ def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None
     return None
 
 
-_TOLERANT_MATCHES = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
+TOLERANT_MATCHES = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
 _PREREQUISITES = {  # each key is valid only together with at least one of the listed keys
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
@@ -302,7 +298,7 @@ def with_defaults(keys: JSONObject, defaults: JSONObject, other_fields: JSONObje
     if "checker" in merged or "interactor" in merged:
         unusable |= {"comparison", "case_sensitive"}
     # A default tolerance does not apply to the problem's own comparison, nor to a derived one that is exact.
-    is_exact = "comparison" not in defaults and "comparison" in merged and merged["comparison"] not in _TOLERANT_MATCHES
+    is_exact = "comparison" not in defaults and "comparison" in merged and merged["comparison"] not in TOLERANT_MATCHES
     if "comparison" in keys or "comparison" in unusable or is_exact:
         unusable.add("tolerance")
     return {key: value for key, value in defaults.items() if key not in unusable} | keys
@@ -315,7 +311,7 @@ def _is_plain_name(name: str) -> bool:
 def _comparison(fields: ProblemRecord) -> OutputComparison:
     match = _to_enum(Match, "comparison", fields.comparison or Match.LINES)
     case_sensitive = fields.case_sensitive is not False
-    if match in _TOLERANT_MATCHES:
+    if match in TOLERANT_MATCHES:
         tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
         relative_tolerance = 0.0 if match is Match.NUMERIC else tolerance  # `Match.NUMERIC` does not read it
         return OutputComparison(match, tolerance, case_sensitive, relative_tolerance)
