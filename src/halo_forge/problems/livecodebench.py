@@ -41,7 +41,7 @@ _MODULES = (
     "string re datetime collections heapq bisect copy math random statistics itertools functools operator io sys json "
     "builtins typing"
 )
-_PREAMBLE = star_imports(_MODULES) + "sys.set_int_max_str_digits(50000)\n"
+_PREAMBLE = star_imports(_MODULES, max_digits=50_000)
 _PROGRAM_INSTRUCTION = "Read the input from standard input and write the answer to standard output."
 _STARTER_INSTRUCTION = "Use this starter code:"
 

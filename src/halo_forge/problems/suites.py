@@ -27,11 +27,12 @@ def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *extr
     return "\n".join([*head, *setup, *asserts]) + "\n"
 
 
-def star_imports(modules: str) -> str:
-    """Code that imports some modules, given as ``"re math"``, and all their names. It also allows deep recursion."""
+def star_imports(modules: str, *, max_digits: int) -> str:
+    """Code that imports modules such as ``"re math"`` with all their names, and allows deep calls and long integers."""
     names = modules.split()
     lines = [f"from {name} import *" for name in names]
-    return "\n".join([*lines, f"import {', '.join(names)}", "sys.setrecursionlimit(50000)"]) + "\n"
+    limits = ["sys.setrecursionlimit(50000)", f"sys.set_int_max_str_digits({max_digits})"]
+    return "\n".join([*lines, f"import {', '.join(names)}", *limits]) + "\n"
 
 
 def triple_quoted(text: str) -> str:

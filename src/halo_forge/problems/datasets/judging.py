@@ -25,6 +25,7 @@ Pairs = Sequence[tuple[Any, Any]]  # the input and the expected output of each t
 
 # Each test starts a new program, so list only modules that are already loaded by then and cost nothing to import.
 _MODULES = "string re collections heapq bisect copy math itertools functools operator sys json builtins typing"
+PROGRAM_PREAMBLE = star_imports(_MODULES, max_digits=0)  # 0 means no limit
 _NODE_CLASSES = """\
 class ListNode:
     def __init__(self, val=0, next=None):
@@ -69,17 +70,10 @@ _OTHER_WORD = re.compile(r"\b(?!(yes|no)\b)[a-z]", re.IGNORECASE)  # any word bu
 _ANY_CASE = re.compile(r"\b(any|arbitrary|either) (letter )?case\b|case[- ]insensitive", re.IGNORECASE)
 
 
-def _preamble(modules: str, without: Iterable[str] = ()) -> str:
-    """Code that imports `modules` and all their names, except `without`, which the answer must define itself."""
-    removals = "".join(f"globals().pop({name!r}, None)\n" for name in sorted(without))
-    return f"{star_imports(modules)}sys.set_int_max_str_digits(0)\n{removals}"
-
-
-PROGRAM_PREAMBLE = _preamble(_MODULES)
-
-
 def _function_preamble(tested: Iterable[str]) -> str:
-    return _preamble(f"datetime random {_MODULES}", tested)
+    """Code that imports the usual modules and all their names, except `tested`, which the answer must define itself."""
+    removals = "".join(f"globals().pop({name!r}, None)\n" for name in sorted(tested))
+    return star_imports(f"datetime random {_MODULES}", max_digits=0) + removals
 
 
 def keys_for_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
