@@ -70,7 +70,7 @@ def limits(row: JSONObject, shape: Shape) -> JSONObject:
     if isinstance(time, dict):  # {"seconds": 1, "nanos": 500000000} becomes "1.500000000 s"
         time = f"{time.get('seconds') or 0}.{time.get('nanos') or 0:0>9} s"
     seconds = _parse_limit(time, shape.seconds, _SECONDS_PER_UNIT)
-    megabytes = _parse_limit(row.get("memory_limit"), shape.megabytes, _MB_PER_UNIT)
+    megabytes = _parse_limit(row.get("memory_limit"), _MB_PER_UNIT["m"], _MB_PER_UNIT)
     if isinstance(in_bytes := row.get("memory_limit_bytes"), int):
         megabytes = in_bytes / 1e6  # CodeContests has 256000000 for 256 MB
     keys: JSONObject = {"time_limit": seconds} if 0 < seconds <= MAX_TIME_S else {}

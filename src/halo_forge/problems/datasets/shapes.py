@@ -38,7 +38,7 @@ class Shape:
         argument_lists: whether a call given as text is one JSON list of arguments, instead of one argument per line.
         wrong: programs that are known to be wrong.
         origin: names the site that the problem is from.
-        seconds, megabytes: the factors that convert a limit without a unit to seconds and to megabytes.
+        seconds: the factor that converts a time limit without a unit to seconds.
         framework: the test framework that runs a file of tests; ``None`` for the default.
         by_tokens: whether output is compared word by word, with ``yes`` and ``no`` in any letter case.
         checker: the path of a checker's source, and the convention in which it is called.
@@ -84,7 +84,6 @@ class Shape:
     difficulty: Paths = ("difficulty", "gpt_difficulty", "metadata.difficulty", "rating")
     origin: Paths = ("source", "url", "data_source", "info.source", "extra_info.source", "extra_info.url")
     seconds: float = 1.0
-    megabytes: float = 1.0
     framework: str | None = None
     by_tokens: bool = False
     checker: CheckerColumn | None = None
