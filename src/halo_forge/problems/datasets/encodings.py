@@ -1,13 +1,7 @@
-"""Reads the tests of a data set's row, in any of these encodings.
-
-1. ``{inputs: [], outputs: [], fn_name?}``
-2. ``[{input, output, fn_name?}]``
-3. a list of asserts
-4. a file of tests: for pytest, or with ``check(candidate)``
-5. one of the first two with a checker, which `halo_forge.problems.datasets.convert` adds
+"""Reads the tests of a data set's row, in any of the forms that docs/reference/datasets.md lists.
 
 Each may be JSON text or a compressed pickle (`halo_forge.problems.datasets.unpack`), and may be nested in an object
-under a key such as ``test_cases``.
+under a key such as ``test_cases``. `halo_forge.problems.datasets.convert` adds the checker, if there is one.
 """
 
 from __future__ import annotations
