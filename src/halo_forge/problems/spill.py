@@ -12,7 +12,7 @@ import tempfile
 import weakref
 from collections.abc import Callable
 from dataclasses import fields
-from functools import partial
+from functools import cached_property, partial
 from typing import IO, Any
 
 from halo_forge._util.cache import part_directory
@@ -43,7 +43,7 @@ class Spill:
             return problem
         spilled = object.__new__(_SpilledProblem)  # a problem is frozen, so its fields are set through `vars`
         # Cache the hash and the test style, so that using them does not load the tests.
-        vars(spilled).update(vars(problem), hash=problem.hash, style=problem.test_style)
+        vars(spilled).update(vars(problem), hash=problem.hash, test_style=problem.test_style)
         for name in _SPILLED_FIELDS:
             if value := getattr(problem, name):
                 vars(spilled)[name] = self._append(pickle.dumps(value))
@@ -87,10 +87,9 @@ class _SpilledProblem(Problem):
     cases = _on_demand("cases")
     tests = _on_demand("tests")
 
-    @property
+    @cached_property  # `Spill.store` fills the cache
     def test_style(self) -> TestStyle:
-        style: TestStyle | None = vars(self).get("style")
-        return super().test_style if style is None else style
+        return super().test_style
 
     def __reduce__(self) -> tuple[type[Problem], tuple[Any, ...]]:
         return Problem, tuple(getattr(self, field.name) for field in fields(Problem))
