@@ -18,7 +18,6 @@ from halo_forge.errors import ProblemFileError, quote
 DATE_KEYS = ("contest_date", "estimated_date", "contest_start", "date")
 _MONTH_OR_DAY = re.compile(r"(?P<year>[0-9]{4})[-./](?P<month>[0-9]{1,2})(?:[-./](?P<day>[0-9]{1,2}))?")
 _MAX_TIMESTAMP_S = 1e11  # in the year 5138; a larger timestamp counts milliseconds, as pandas writes them
-_RANK_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +132,7 @@ class Selector:
         if seed is None:
             return position
         digest = hashlib.sha256(f"{seed}\0{position}".encode()).digest()
-        return int.from_bytes(digest[:_RANK_BYTES])
+        return int.from_bytes(digest)
 
     def _date(self, record: Record | None) -> date:
         data = {} if record is None else record.data
