@@ -25,8 +25,7 @@ def to_wire(problem: Problem) -> JSONObject:
     commit = None if project.commit is None else replace(project.commit, earlier_tests=Tree())
     fields = asdict(replace(problem, project=replace(project, tree=Tree(), commit=commit)))
     instance = fields.pop("instance")
-    del fields["own_work"]
-    for name in ("suffix", "in_process"):
+    for name in ("own_work", "suffix", "in_process"):
         if fields[name] is None:
             del fields[name]
     if not problem.for_training:
