@@ -17,6 +17,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
 from concurrent.futures import Future
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from halo_forge.models.messages import Reply, Request, ready_request
@@ -27,13 +28,15 @@ POLL_S = 0.1  # interval at which `cancel` and the requests are checked while no
 JOIN_TIMEOUT_S = 1.0  # how long to wait for threads and tasks to end
 
 
+@dataclass(eq=False)
 class RequestPool(ABC):
     """Runs `requests` with at most `slots` concurrent samples. No request may ask for more than `slots` samples."""
 
-    def __init__(self, requests: Iterator[Request], slots: int, cancel: threading.Event) -> None:
-        self._requests = requests
-        self._slots = slots
-        self._cancel = cancel
+    _requests: Iterator[Request]
+    _slots: int
+    _cancel: threading.Event
+
+    def __post_init__(self) -> None:
         self._next_request: Request | None = None  # taken already, but too large for the free slots
         self._in_prefill = False  # whether a thread is still processing its prompt
         self._ended = threading.Event()  # the consumer stopped iterating, or a request failed
@@ -43,7 +46,7 @@ class RequestPool(ABC):
     def samples(self) -> Generator[Reply, None, None]:
         """Yield each sample as soon as it is finished. Errors of the engine and of `requests` are raised here."""
         try:
-            while not self._stopped():
+            while not self._cancel.is_set():
                 while self._start_next():
                     pass
                 if not self._running_samples:
@@ -85,25 +88,25 @@ class RequestPool(ABC):
         except queue.Empty:
             return None
 
-    def _stopped(self) -> bool:
-        return self._cancel.is_set() or self._ended.is_set()
 
-
-AnswerRequest = Callable[[Request, Callable[[], None], Callable[[Reply], None], Callable[[], bool]], None]
-"""Answers one request in a thread of its own. It gets the request, and then `prefill_done`, `deliver` and `stopped`.
-
-It calls `prefill_done` once the prompt has been processed, and `deliver` once for each sample. `stopped` returns
-whether to stop early, which is not an error.
-"""
-
-
+@dataclass(eq=False)
 class ThreadRequestPool(RequestPool):
     """Runs each request in its own thread, for engines whose calls block."""
 
-    def __init__(self, requests: Iterator[Request], answer: AnswerRequest, slots: int, cancel: threading.Event) -> None:
-        super().__init__(requests, slots, cancel)
-        self._answer = answer
-        self._threads: list[threading.Thread] = []
+    _answer: Callable[[Request, ThreadRequestPool], None]  # calls the pool's `prefill_done`, `deliver` and `stopped`
+    _threads: list[threading.Thread] = field(default_factory=list)
+
+    def prefill_done(self) -> None:
+        """Report that the prompt has been processed, so that the next request may start. Call it once."""
+        self._in_prefill = False
+        self._done.put(None)
+
+    def deliver(self, sample: Reply) -> None:
+        self._done.put(sample)
+
+    def stopped(self) -> bool:
+        """Whether a request should stop early, which is not an error."""
+        return self._cancel.is_set() or self._ended.is_set()
 
     def _launch(self, request: Request) -> None:
         self._in_prefill = True
@@ -114,13 +117,9 @@ class ThreadRequestPool(RequestPool):
 
     def _run(self, request: Request) -> None:
         try:
-            self._answer(request, self._prefill_done, self._done.put, self._stopped)
+            self._answer(request, self)
         except BaseException as error:
             self._done.put(error)  # raised again in the consumer's thread
-
-    def _prefill_done(self) -> None:
-        self._in_prefill = False
-        self._done.put(None)
 
     def _stop(self) -> None:
         deadline = time.monotonic() + JOIN_TIMEOUT_S
@@ -160,21 +159,13 @@ async def _cancel_other_tasks() -> None:
         await asyncio.wait(tasks, timeout=remaining_s)
 
 
+@dataclass(eq=False)
 class AsyncRequestPool(RequestPool):
     """Runs each request as a task. Prompts are not sent one at a time, because the server schedules them itself."""
 
-    def __init__(
-        self,
-        loop: EventLoopThread,
-        requests: Iterator[Request],
-        answer: Callable[[Request], Awaitable[Iterable[Reply]]],
-        slots: int,
-        cancel: threading.Event,
-    ) -> None:
-        super().__init__(requests, slots, cancel)
-        self._loop = loop
-        self._answer = answer
-        self._futures: set[Future[None]] = set()
+    _loop: EventLoopThread
+    _answer: Callable[[Request], Awaitable[Iterable[Reply]]]
+    _futures: set[Future[None]] = field(default_factory=set)
 
     def _launch(self, request: Request) -> None:
         future = self._loop.start(self._run(request))

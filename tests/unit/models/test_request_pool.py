@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 import pytest
 
@@ -34,25 +34,22 @@ class Watched:
             self.most_samples = max(self.most_samples, self.samples)
             self.most_prompts = max(self.most_prompts, self.prompts)
 
-    def __call__(
-        self, request: Request, begun: Callable[[], None], deliver: Callable[[Reply], None],
-        stopped: Callable[[], bool],
-    ) -> None:  # fmt: skip
+    def __call__(self, request: Request, pool: ThreadRequestPool) -> None:
         self.add(request.count, 1)
         time.sleep(self.prompt_s)
         self.add(0, -1)
-        begun()
+        pool.prefill_done()
         for index in range(request.first_index, request.first_index + request.count):
             time.sleep(self.sample_s)
-            if stopped():
+            if pool.stopped():
                 return
             self.add(-1, 0)
-            deliver(Reply(request.prompt.id, index, ""))
+            pool.deliver(Reply(request.prompt.id, index, ""))
 
 
 def run(counts: list[int], work: Watched, slots: int) -> list[int]:
     return [
-        sample.index for sample in ThreadRequestPool(iter(requests(*counts)), work, slots, threading.Event()).samples()
+        sample.index for sample in ThreadRequestPool(iter(requests(*counts)), slots, threading.Event(), work).samples()
     ]
 
 
@@ -75,36 +72,36 @@ def test_all_slots_are_used() -> None:
 def test_samples_come_as_they_are_finished() -> None:
     first_came = threading.Event()
 
-    def work(request: Request, begun: object, deliver: Callable[[Reply], None], stopped: object) -> None:
-        deliver(Reply("p", 0, "first"))
+    def work(request: Request, pool: ThreadRequestPool) -> None:
+        pool.deliver(Reply("p", 0, "first"))
         assert first_came.wait(SOON_S)
-        deliver(Reply("p", 1, "second"))
+        pool.deliver(Reply("p", 1, "second"))
 
-    samples = ThreadRequestPool(iter(requests(2)), work, 4, threading.Event()).samples()
+    samples = ThreadRequestPool(iter(requests(2)), 4, threading.Event(), work).samples()
     assert next(samples).text == "first"
     first_came.set()
     assert [sample.text for sample in samples] == ["second"]
 
 
 def test_a_failure_reaches_the_consumer_and_ends_the_others() -> None:
-    def work(request: Request, begun: object, deliver: object, stopped: Callable[[], bool]) -> None:
+    def work(request: Request, pool: ThreadRequestPool) -> None:
         raise ValueError(request.first_index)
 
     with pytest.raises(ValueError, match="0"):
-        list(ThreadRequestPool(iter(requests(1, 1, 1)), work, 2, threading.Event()).samples())
+        list(ThreadRequestPool(iter(requests(1, 1, 1)), 2, threading.Event(), work).samples())
 
 
 @pytest.mark.slow
 def test_a_call_that_hangs_is_left_behind() -> None:
     release = threading.Event()
 
-    def work(request: Request, begun: object, deliver: object, stopped: object) -> None:
+    def work(request: Request, pool: ThreadRequestPool) -> None:
         release.wait(LONG_S)
 
     cancel = threading.Event()
     threading.Timer(0.2, cancel.set).start()
     before = time.monotonic()
-    assert list(ThreadRequestPool(iter(requests(1)), work, 1, cancel).samples()) == []
+    assert list(ThreadRequestPool(iter(requests(1)), 1, cancel, work).samples()) == []
     assert time.monotonic() - before < SOON_S
     release.set()
 
@@ -117,7 +114,7 @@ def test_a_slow_consumer_slows_it_down() -> None:
             pulled.append(request.first_index)
             yield request
 
-    samples = ThreadRequestPool(source(), Watched(0.0, 0.0), 4, threading.Event()).samples()
+    samples = ThreadRequestPool(source(), 4, threading.Event(), Watched(0.0, 0.0)).samples()
     next(samples)
     time.sleep(0.2)
     assert len(pulled) <= 4

@@ -167,7 +167,7 @@ class LlamaCppEngine:
         assert self._model is not None
         self._check_template_shows_tools(self._model)
         groups = itertools.chain.from_iterable(map(self._split_request, itertools.chain([first], source)))
-        yield from ThreadRequestPool(groups, partial(self._answer, self._model), self._slots, cancel).samples()
+        yield from ThreadRequestPool(groups, self._slots, cancel, partial(self._answer, self._model)).samples()
 
     def close(self) -> None:
         if self._model is not None:
@@ -252,37 +252,30 @@ class LlamaCppEngine:
         may_think = self._style is PromptStyle.CHAT or (has_marks and self.settings.fim_template is None)
         return prompt.stop(self._style) if may_think else ()
 
-    def _answer(
-        self,
-        model: RunningModel,
-        request: Request,
-        prefill_done: Callable[[], None],
-        deliver: Callable[[Reply], None],
-        stopped: Callable[[], bool],
-    ) -> None:
-        """Generate the samples of one request, and pass each to `deliver`. This is a `request_pool.AnswerRequest`."""
+    def _answer(self, model: RunningModel, request: Request, pool: ThreadRequestPool) -> None:
+        """Generate the samples of one request, and deliver each to the pool."""
         original = prompt = request.prompt
         if self._style is PromptStyle.COMPLETION:
             prompt = token_healing.heal_prompt(original, joins=self._joins_indentation)
             request = replace(request, prompt=prompt)
 
         def deliver_restored(reply: Reply) -> None:
-            deliver(token_healing.restore_reply(reply, original, prompt))
+            pool.deliver(token_healing.restore_reply(reply, original, prompt))
 
         try:
             text = self._render_prompt(model, prompt)
             show_once("the first prompt", lambda: repr(text))
         except TemplateRefused as error:
-            prefill_done()
+            pool.prefill_done()
             for refusal in prompting.refused_by_template(request, error):
-                deliver(refusal)
+                pool.deliver(refusal)
             return
         prompt_fields, opening_tag = self._prompt_fields(prompt, text)
         stream = Stream(request, self._style, deliver_restored, opening_tag, self._client_side_stops(prompt))
         if text.startswith(fim.CODESTRAL_START):
             prompt_fields["prompt"] = fim.encode(text, model.prompt_tokens)
         body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
-        next_prompt_may_start = cache(prefill_done)  # `cache` makes repeated calls harmless
+        next_prompt_may_start = cache(pool.prefill_done)  # `cache` makes repeated calls harmless
         if not self.on_processors or self.settings.reuses_prompts:  # texts need not be reproducible
             next_prompt_may_start()
         with ExitStack() as reserved:
@@ -292,8 +285,8 @@ class LlamaCppEngine:
                 body |= {"id_slot": slot, "cache_prompt": bool(prefixes) or not self._is_batch_invariant}
                 if prefixes and self._cache.may_overlap(slot):
                     next_prompt_may_start()
-            if not stopped():
-                _generate(model, body, stream, next_prompt_may_start, stopped)
+            if not pool.stopped():
+                _generate(model, body, stream, next_prompt_may_start, pool.stopped)
 
     def _body(self, request: Request) -> JSONObject:
         prompt, settings = request.prompt, self.settings.of(request.prompt)

@@ -128,7 +128,7 @@ class OpenAIEngine:
         groups = affinity or chain.from_iterable(
             split_requests([request], partial(self._group_size, request.prompt)) for request in requests
         )
-        pool = AsyncRequestPool(self._loop, groups, self._requester.answer, self._concurrency, cancel)
+        pool = AsyncRequestPool(groups, self._concurrency, cancel, self._loop, self._requester.answer)
         with closing(pool.samples()) as samples:
             for sample in samples:
                 if affinity is not None:
