@@ -29,7 +29,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine, library, program
-from halo_forge.models.llamacpp.build import Gpu
+from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.engine import sampler_fields
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
@@ -121,7 +121,7 @@ def logged_run(model: Path, options: LlamaOptions, log: Path) -> tuple[int, str]
 def real_logits() -> list[list[float]]:
     """The built-in model's log-probabilities of all its tokens, at the last few places in `CODE`."""
     rows = []
-    with closing(library.LoadedModel(weights(), 256, 1)) as model:
+    with closing(library.LoadedModel(ServerPlan(weights(), 256))) as model:
         tokens = [token for token, _ in model.tokenize(CODE)]
         for end in range(len(tokens) - 4, len(tokens)):
             asked = {"prompt": tokens[:end], "n_predict": 1, "n_probs": QWEN_TOKENS, "temperature": 0}
@@ -163,7 +163,7 @@ def sampling() -> None:
     count, spent = 300, {name: list[float]() for name in ways}
     with tempfile.TemporaryDirectory() as folder:
         file = wide_model(Path(folder, "wide.gguf"))
-        with closing(library.LoadedModel(file, 512, 1, options=LlamaOptions(threads=1))) as model:
+        with closing(library.LoadedModel(ServerPlan(file, 512, options=LlamaOptions(threads=1)))) as model:
             for seed in range(ROUNDS):
                 for name, fields in ways.items():
                     started = time.process_time()

@@ -15,7 +15,7 @@ import pytest
 from halo_forge._util import hangs
 from halo_forge.errors import ChildHung, EngineError, ModelError, TrainingError, UserError
 from halo_forge.models.llamacpp import program
-from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.vllm.process import VllmProcess
 from halo_forge.training import child
 from halo_forge.training.job import TrainSettings
@@ -167,12 +167,12 @@ HTTPServer(("127.0.0.1", int(sys.argv[sys.argv.index("--port") + 1])), Handler).
 def test_a_llama_server_that_hangs_while_it_loads(tmp_path: Path) -> None:
     write(tmp_path / program.NAME, LLAMA_SERVER.format(load=HANG, generate="pass"))
     with pytest.raises(ModelError, match=ENDED):
-        program.build().load(tmp_path / "model.gguf", 256, 1, LlamaOptions(), NEVER)
+        program.build().load(ServerPlan(tmp_path / "model.gguf", 256), NEVER)
 
 
 def test_a_llama_server_may_be_idle_but_must_not_hang_with_a_request(tmp_path: Path) -> None:
     write(tmp_path / program.NAME, LLAMA_SERVER.format(load="", generate=HANG))
-    with closing(program.build().load(tmp_path / "model.gguf", 256, 1, LlamaOptions(), NEVER)) as model:
+    with closing(program.build().load(ServerPlan(tmp_path / "model.gguf", 256), NEVER)) as model:
         time.sleep(1.5 * LIMIT_S)
         with pytest.raises(EngineError, match=ENDED):  # these last words show that it was alive
             model.generate({"prompt": "?"}, lambda chunk: False)

@@ -13,6 +13,7 @@ import pytest
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.llamacpp import library
+from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import EngineRequest, check_request, find_model, open_engine
@@ -47,7 +48,7 @@ def test_the_server_runs_with_the_options(engine: str, model_path: Path) -> None
 
 def test_the_library_gets_threads_layers_and_the_type_of_the_cache() -> None:
     options = LlamaOptions.parse({"threads": "5", "n_gpu_layers": "7", "cache_type": "q4_0"})
-    params = library.parameters(Path("m.gguf"), 512, 1, on_gpu=True, options=options)
+    params = library.parameters(ServerPlan(Path("m.gguf"), 512, options=options, gpus=(Gpu("CUDA0", 2**30),)))
     import xllamacpp
 
     assert (params.cpuparams.n_threads, params.n_gpu_layers) == (5, 7)

@@ -170,8 +170,8 @@ def test_it_is_run_as_for_a_gpu_and_ends_when_it_is_closed(
 def test_it_ends_when_halo_forge_is_killed(small_file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wrap_the_real_one(tmp_path, monkeypatch)
     code = (
-        "import os, sys, threading, pathlib; from halo_forge.models.llamacpp import options, program\n"
-        "model = program.build().load(pathlib.Path(sys.argv[1]), 256, 1, options.LlamaOptions(), threading.Event())\n"
+        "import os, sys, threading, pathlib; from halo_forge.models.llamacpp import build, program\n"
+        "model = program.build().load(build.ServerPlan(pathlib.Path(sys.argv[1]), 256), threading.Event())\n"
         "print(os.getpgid(model.process.pid), flush=True); sys.stdin.read()"
     )
     command = [sys.executable, "-c", code, str(small_file)]

@@ -15,7 +15,7 @@ from halo_forge.models import registry
 from halo_forge.models.base import Placement, SamplingSettings, capabilities
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp import LlamaCppEngine, kv_cache, library, program
-from halo_forge.models.llamacpp.build import Gpu
+from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.preview import engine_plan
@@ -56,13 +56,11 @@ def test_llama_cpp_starts_with_the_settings_for_a_gpu(
 
 
 @pytest.mark.parametrize(("share", "layers"), [(1.0, 3), (0.7, 2), (0.0, 0)])
-def test_our_own_llama_cpp_gets_as_many_layers_as_fit(
-    share: float, layers: int, small_file: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_our_own_llama_cpp_gets_as_many_layers_as_fit(share: float, layers: int, small_file: Path) -> None:
     cache = kv_cache.slot_bytes(read_header(small_file), 8, LlamaOptions(), on_gpu=True)
     needed, reserve = small_file.stat().st_size + cache, 3 * GIBIBYTE // 2
-    monkeypatch.setattr(library, "gpus", lambda: [Gpu("CUDA0", reserve + int(share * needed))])
-    with closing(library.build().load(small_file, 8, 1, LlamaOptions(), threading.Event())) as model:
+    plan = ServerPlan(small_file, 8, gpus=(Gpu("CUDA0", reserve + int(share * needed)),))
+    with closing(library.build().load(plan, threading.Event())) as model:
         assert model.placement == Placement("CUDA0" if layers else "CPU", layers, 3)
 
 

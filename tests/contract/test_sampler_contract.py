@@ -478,7 +478,7 @@ def test_a_gpu_build_of_llama_cpp_is_not_treated_as_a_processor(
     assert (plain.on_processors, plain.info.deterministic, plain._slots) == (True, True, 16)
     assert (large.on_processors, large.info.deterministic, large._slots, small._slots) == (False, False, 64, 1)
     assert "Vulkan" in large.info.engine_version
-    params = library.parameters(small_file, 256, 1, on_gpu=True)
+    params = library.parameters(large._plan)
     assert (params.n_gpu_layers, params.flash_attn_type.name) == (-1, "LLAMA_FLASH_ATTN_TYPE_AUTO")
     with contextlib.closing(large):  # these settings work, if only on the processor
         assert len(drawn(SingleTurn(large), *(GenerationRequest(problem, 0, 20) for problem in PROBLEMS))) == 80

@@ -10,6 +10,7 @@ from gguf import GGUFWriter
 
 from halo_forge.models.gguf import GGUFHeader, read_header
 from halo_forge.models.llamacpp import kv_cache
+from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.llamacpp.library import parameters
 from halo_forge.models.llamacpp.options import LlamaOptions
 
@@ -52,7 +53,7 @@ def test_llama_cpp_keeps_two_copies_of_each_window(architecture: str, windows: i
     window_bytes = 1024 * (2 * 64 + 2 * 64) * 2  # tokens, keys and values of two heads, float16
     header = header_of(architecture, WINDOW, tmp_path)
     assert kv_cache.checkpoint_bytes(header, 8000, LlamaOptions()) == 2 * windows * window_bytes
-    assert parameters(tmp_path / "header.gguf", 8000, 1, on_gpu=False).n_ctx_checkpoints == 2
+    assert parameters(ServerPlan(tmp_path / "header.gguf", 8000)).n_ctx_checkpoints == 2
 
 
 def header_of(architecture: str, settings: dict[str, Any], tmp_path: Path) -> GGUFHeader:

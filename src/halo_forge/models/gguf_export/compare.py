@@ -15,7 +15,7 @@ from pathlib import Path
 from halo_forge.errors import ModelError
 from halo_forge.models.base import common_prefix_len
 from halo_forge.models.gguf import read_header
-from halo_forge.models.llamacpp.build import RunningModel
+from halo_forge.models.llamacpp.build import RunningModel, ServerPlan
 from halo_forge.models.llamacpp.library import PROBE, LoadedModel
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
@@ -61,7 +61,7 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
     """Compare a file's tokenizer, chat template and end tokens with those of `model`."""
     header = read_header(gguf)
     prompts = GgufPrompts(gguf, header, LlamaOptions(), model.settings)
-    with closing(LoadedModel(gguf, _CONTEXT_TOKENS, slots=1)) as server:
+    with closing(LoadedModel(ServerPlan(gguf, _CONTEXT_TOKENS))) as server:
         differences = []
         if [token for token, _ in server.tokenize(PROBE)] != model.encode_answer(PROBE):
             differences.append("tokenizer: the file splits a text into other tokens than the model")

@@ -17,6 +17,7 @@ from halo_forge.models.directories import LEARNED_FILE, Checkpoint, short_name, 
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
 from halo_forge.models.gguf_export.tools import CONVERTER, NO_PREDICTION_LAYERS, LlamaCppTools, clone_advice
 from halo_forge.models.gguf_export.write import FILE_TYPES, check_supported, export_gguf, has_own_output_layer
+from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.llamacpp.library import LoadedModel
 from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
 from halo_forge.store import files
@@ -113,7 +114,7 @@ def _mtp_options(directory: Path, config: Any) -> list[str]:
 
 def _check_loads(file: Path, model: Path) -> None:
     try:
-        LoadedModel(file, _TEST_CONTEXT, slots=1).close()
+        LoadedModel(ServerPlan(file, _TEST_CONTEXT)).close()
     except ModelError as error:
         reason = str(error).replace(str(file), f"the file that {CONVERTER} made of {model}")
         raise ModelError(f"{reason}; if that converter is of another version, {clone_advice()}") from error

@@ -6,7 +6,7 @@ import re
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -155,8 +155,15 @@ class RunningModel(ABC):
         return first_line(error)
 
 
-Loader = Callable[[Path, int, int, LlamaOptions, threading.Event], RunningModel]
-"""Starts a server, given the tokens of each slot and the number of slots. Raises `ModelError` or `Cancelled`."""
+@dataclass(frozen=True, slots=True)
+class ServerPlan:
+    """How to start a server for the GGUF file `path`."""
+
+    path: Path
+    context: int  # the tokens of each slot
+    slots: int = 1
+    options: LlamaOptions = field(default_factory=LlamaOptions)
+    gpus: tuple[Gpu, ...] = ()  # those that it will use; see `used_gpus`
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,5 +174,5 @@ class Build:
     program: str  # the build's name, which precedes `version` in the reported engine version
     version: str
     gpus: tuple[Gpu, ...]
-    load: Loader
+    load: Callable[[ServerPlan, threading.Event], RunningModel]  # starts a server; raises `ModelError` or `Cancelled`
     is_pinned: bool  # whether this is the bundled build, which is known to support the newest request fields

@@ -56,7 +56,7 @@ from halo_forge.models.base import (
 )
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import kv_cache, library
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, ServerPlan, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompt_cache import CachedPrefix, PromptCache, Snapshot
 from halo_forge.models.llamacpp.prompts import GgufPrompts
@@ -98,11 +98,10 @@ class LlamaCppEngine:
         The arguments are those of `halo_forge.models.registry.EngineRequest`, with its options parsed. `build` defaults
         to the llama.cpp that is bundled with halo-forge.
         """
-        self._path = path
         self.settings = settings
         header = read_header(path)
         self._vocabulary = header.vocabulary
-        self._options = options = LlamaOptions() if options is None else options
+        options = LlamaOptions() if options is None else options
         self._template = options.template or header.chat_template or ""
         # `longest_prompt` is in bytes, which is an upper bound for its tokens.
         max_length = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
@@ -111,14 +110,16 @@ class LlamaCppEngine:
         gpus = () if options.gpu_layers == 0 else used_gpus(build.gpus)
         self.on_processors = not gpus
         self.device = " and ".join(gpu.name for gpu in gpus) or "CPU"
+        server_options = options
         if settings.reuses_prompts and self.on_processors:
-            self._options = options.for_long_prompts()
+            server_options = options.for_long_prompts()
         # No unified cache for conversations or a fixed context: long sequences slow all slots, and none has a limit.
         if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
-            self._options = replace(options, kv_unified=True)
-        slot_bytes = kv_cache.slot_bytes(header, self._context, self._options, on_gpu=bool(gpus))
-        checkpoint_bytes = kv_cache.checkpoint_bytes(header, self._context, self._options)
+            server_options = replace(options, kv_unified=True)
+        slot_bytes = kv_cache.slot_bytes(header, self._context, server_options, on_gpu=bool(gpus))
+        checkpoint_bytes = kv_cache.checkpoint_bytes(header, self._context, server_options)
         self._slots = options.slots or _choose_slot_count(slot_bytes, checkpoint_bytes, file_size(path), gpus)
+        self._plan = ServerPlan(path, self._context, self._slots, server_options, gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
         self.prompt_choice = self._prompts.choice
         self._style = self.prompt_choice.style
@@ -176,7 +177,7 @@ class LlamaCppEngine:
         self._shared_prefix, self._prefix_snapshot = "", Snapshot()
 
     def _load(self, cancel: threading.Event) -> RunningModel:
-        model = self._build.load(self._path, self._context, self._slots, self._options, cancel)
+        model = self._build.load(self._plan, cancel)
         with ExitStack() as on_failure:
             on_failure.callback(model.close)
             prompting.check_thinking_options(self.settings, model.render, self.info.name)
@@ -197,11 +198,11 @@ class LlamaCppEngine:
         def round_trip(text: str) -> str:
             return "".join(piece for _, piece in model.tokenize(text))
 
-        prompting.check_round_trip(round_trip, self.settings.fim_template, str(self._path))
+        prompting.check_round_trip(round_trip, self.settings.fim_template, str(self._plan.path))
         body = {"prompt": "?", "n_predict": 1, "n_probs": 1, "temperature": 0, "cache_prompt": False}
         steps = model.post("/completion", body, timeout_s=None).json().get("completion_probabilities", ())
         if any(step.get("logprob", 0) is None for step in steps):  # JSON has null for NaN
-            raise prompting.not_finite_error(self._path)
+            raise prompting.not_finite_error(self._plan.path)
 
     def _check_template_shows_tools(self, model: RunningModel) -> None:
         if not self.settings.offers_tools or self._has_checked_tools:

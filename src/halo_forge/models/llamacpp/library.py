@@ -26,11 +26,11 @@ from halo_forge.models.llamacpp.build import (
     Build,
     Gpu,
     RunningModel,
+    ServerPlan,
     logged_error,
     placement,
     snapshot_directory,
     usable_gpu_bytes,
-    used_gpus,
 )
 from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS, slot_bytes
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -64,24 +64,23 @@ def gpus() -> list[Gpu]:
     ]
 
 
-def parameters(path: Path, context: int, slots: int, *, on_gpu: bool, options: LlamaOptions | None = None) -> Any:
-    """The ``CommonParams`` of a server with `slots` slots of `context` tokens each."""
+def parameters(plan: ServerPlan) -> Any:
+    """The ``CommonParams`` of a server."""
     limit_openmp_spinning()
     import xllamacpp
 
     params = xllamacpp.CommonParams()
-    params.model.path = str(path)
-    params.n_ctx = context * slots
-    params.n_parallel = slots
-    if not on_gpu:
+    params.model.path = str(plan.path)
+    params.n_ctx = plan.context * plan.slots
+    params.n_parallel = plan.slots
+    if not plan.gpus:
         params.n_gpu_layers = 0
         params.cpuparams.n_threads = params.cpuparams_batch.n_threads = len(os.sched_getaffinity(0))
         params.flash_attn_type = xllamacpp.llama_flash_attn_type.LLAMA_FLASH_ATTN_TYPE_DISABLED
-    if options is not None:
-        _apply_options(options, params)
+    _apply_options(plan.options, params)
     params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
     params.sampling.generation_prompt = DUMMY_OPENING_TAG
-    params.kv_unified = options is not None and bool(options.kv_unified)
+    params.kv_unified = bool(plan.options.kv_unified)
     params.cache_prompt = False
     params.cache_ram_mib = 0
     params.n_ctx_checkpoints = CONTEXT_CHECKPOINTS
@@ -119,11 +118,8 @@ class LoadedModel(RunningModel):
         server: the ``xllamacpp.Server``. It ends with the last reference to it.
     """
 
-    def __init__(
-        self, path: Path, context: int, slots: int, *, on_gpu: bool = False, options: LlamaOptions | None = None
-    ) -> None:
-        new_parameters = partial(parameters, path, context, slots, on_gpu=on_gpu, options=options)
-        params = new_parameters()
+    def __init__(self, plan: ServerPlan) -> None:
+        params = parameters(plan)
         import xllamacpp
 
         key = secrets.token_hex(16)
@@ -136,8 +132,10 @@ class LoadedModel(RunningModel):
             self.server.handle_completions({"prompt": " ", "max_tokens": 1})
         except Exception as error:
             snapshots.cleanup()
-            reason = _diagnose_load_failure(new_parameters) or first_line(error)
-            raise ModelError(f"llama.cpp (xllamacpp {version('xllamacpp')}) cannot load {path}: {reason}") from error
+            reason = _diagnose_load_failure(plan) or first_line(error)
+            raise ModelError(
+                f"llama.cpp (xllamacpp {version('xllamacpp')}) cannot load {plan.path}: {reason}"
+            ) from error
         super().__init__(self.server.listening_address, key, snapshots)
 
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
@@ -148,39 +146,34 @@ class LoadedModel(RunningModel):
         self.server = None
 
 
-def _diagnose_load_failure(new_parameters: Callable[[], Any]) -> str | None:
+def _diagnose_load_failure(plan: ServerPlan) -> str | None:
     """Repeat a failed load in a child process, whose log can be read, and return llama.cpp's error."""
     command = python_module("halo_forge.models.llamacpp.diagnosis")
-    return logged_error(run_child(command, lambda: None, stdin=pickle.dumps(new_parameters)).stderr)
+    return logged_error(run_child(command, lambda: None, stdin=pickle.dumps(partial(parameters, plan))).stderr)
 
 
 def build() -> Build:
     """The build of llama.cpp that is installed with halo-forge (the package xllamacpp)."""
-    available_gpus = tuple(gpus())
-
-    def load(path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event) -> LoadedModel:
-        if available_gpus and options.gpu_layers != 0:
-            return _load_on_gpus(path, context, slots, options, used_gpus(available_gpus))
-        return LoadedModel(path, context, slots, options=options)
-
-    return Build("llamacpp", "xllamacpp", version("xllamacpp"), available_gpus, load, is_pinned=True)
+    return Build("llamacpp", "xllamacpp", version("xllamacpp"), tuple(gpus()), _load, is_pinned=True)
 
 
-def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, devices: tuple[Gpu, ...]) -> LoadedModel:
+def _load(plan: ServerPlan, cancel: threading.Event) -> LoadedModel:
     """Load a model with the user's number of layers on the GPUs, or with as many as fit.
 
     llama.cpp's automatic fitting (``--fit``) does not work here, because xllamacpp lacks a buffer that it needs.
     """
-    header, weight_bytes, gpu_bytes = read_header(path), file_size(path), usable_gpu_bytes(devices)
+    if not plan.gpus:
+        return LoadedModel(plan)
+    header, weight_bytes, gpu_bytes = read_header(plan.path), file_size(plan.path), usable_gpu_bytes(plan.gpus)
 
     def load(layers: int) -> LoadedModel:
-        model = LoadedModel(path, context, slots, on_gpu=True, options=replace(options, gpu_layers=layers))
-        model.placement = placement(devices, min(layers, header.layers), header.layers)
+        model = LoadedModel(replace(plan, options=replace(plan.options, gpu_layers=layers)))
+        model.placement = placement(plan.gpus, min(layers, header.layers), header.layers)
         return model
 
-    if options.gpu_layers is not None:
-        return load(options.gpu_layers)
-    needed_bytes = weight_bytes + slots * slot_bytes(header, context, options, on_gpu=True)
+    if plan.options.gpu_layers is not None:
+        return load(plan.options.gpu_layers)
+    needed_bytes = weight_bytes + plan.slots * slot_bytes(header, plan.context, plan.options, on_gpu=True)
     max_layers = header.layers * gpu_bytes // needed_bytes
     if max_layers < header.layers and weight_bytes <= gpu_bytes:  # only the cache seems not to fit, so try anyway
         with suppress(ModelError):  # the estimate of the cache is too high for layers of an unknown kind
@@ -190,7 +183,7 @@ def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, d
 
 def tokenize(path: Path, text: str) -> list[int]:
     """The tokens of `text` from llama.cpp's tokenizer for a GGUF file. Special tokens are parsed, but none is added."""
-    with closing(LoadedModel(path, _TOKENIZER_CONTEXT, slots=1)) as model:
+    with closing(LoadedModel(ServerPlan(path, _TOKENIZER_CONTEXT))) as model:
         return [token for token, _ in model.tokenize(text)]
 
 

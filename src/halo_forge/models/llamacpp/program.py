@@ -37,10 +37,10 @@ from halo_forge.models.llamacpp.build import (
     Build,
     Gpu,
     RunningModel,
+    ServerPlan,
     logged_error,
     placement,
     snapshot_directory,
-    used_gpus,
 )
 from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -85,7 +85,7 @@ def build() -> Build:
     # The build number: 9222 in "9222 (1a2b3c4)" or in "… (build 9222, …".
     number = re.search(r"^\d+(?= )|(?<=build )\d+", version_line[1]) if version_line else None
     is_old_build = number is not None and 1 < int(number[0]) < _QUIET_BUILD  # a build without git's history has 0 or 1
-    load = partial(_load, program, all_gpus, is_old_build)
+    load = partial(_load, program, is_old_build)
     return Build(engine=NAME, program=NAME, version=version, gpus=all_gpus, load=load, is_pinned=False)
 
 
@@ -201,36 +201,27 @@ class _StartedModel(RunningModel):
         super().close()
 
 
-def _load(
-    program: str,
-    all_gpus: tuple[Gpu, ...],
-    is_old_build: bool,
-    path: Path,
-    context: int,
-    slots: int,
-    options: LlamaOptions,
-    cancel: threading.Event,
-) -> RunningModel:
-    devices = () if options.gpu_layers == 0 else used_gpus(all_gpus)
+def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.Event) -> RunningModel:
     for file in _config_files():
         _log.warning("%s may take options from %s, which can change the model's text", NAME, file)
-    command = [program, "--model", str(path), "--ctx-size", str(context * slots), "--parallel", str(slots)]
+    command = [program, "--model", str(plan.path)]
+    command += ["--ctx-size", str(plan.context * plan.slots), "--parallel", str(plan.slots)]
     help_text = _run_with_option(program, "--help")
-    command += _arguments(help_text, options, on_gpu=bool(devices))
-    if devices and not is_old_build:  # see `_QUIET_BUILD`
+    command += _arguments(help_text, plan.options, on_gpu=bool(plan.gpus))
+    if plan.gpus and not is_old_build:  # see `_QUIET_BUILD`
         command += ["--verbosity", "4"]
     for _ in range(_PORT_ATTEMPTS):
         with ExitStack() as on_failure:
             model = _StartedModel(command, saves_slots="--slot-save-path" in help_text)
             on_failure.callback(model.close)
             if model.wait_until_loaded(cancel):
-                model.placement = placement(devices, *model.offloaded_layers())
+                model.placement = placement(plan.gpus, *model.offloaded_layers())
                 on_failure.pop_all()
                 return model
             reason = model.exit_reason()
         if "bind" not in reason:  # only a port that was taken is worth another attempt
             break
-    raise ModelError(f"{program} cannot load {path} ({reason}); to try another build, add --engine llamacpp")
+    raise ModelError(f"{program} cannot load {plan.path} ({reason}); to try another build, add --engine llamacpp")
 
 
 def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[str]:
