@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import pickle
 import secrets
+import sys
 import threading
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -18,7 +19,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.child import python_module, run_child
+from halo_forge._util.child import run_child
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.gguf import file_size, read_header
@@ -37,6 +38,7 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
 _TOKENIZER_CONTEXT = 256  # context of a server that only tokenizes
+_ERRORS_ONLY = 1  # llama.cpp's verbosity
 # The thinking budget only counts after an opening tag, and a completion request cannot say that its prompt has one. So
 # llama.cpp is told that every answer starts with this dummy text, which the model never sees. A request whose prompt
 # ends in an opening tag names the dummy text as its start tag.
@@ -86,6 +88,7 @@ def parameters(plan: ServerPlan) -> Any:
     params.n_ctx_checkpoints = CONTEXT_CHECKPOINTS
     params.hostnames = ["127.0.0.1"]
     params.port = 0
+    params.api_keys = [secrets.token_hex(16)]
     params.ui = False
     params.warmup = False
     params.verbosity = -1
@@ -122,8 +125,6 @@ class LoadedModel(RunningModel):
         params = parameters(plan)
         import xllamacpp
 
-        key = secrets.token_hex(16)
-        params.api_keys = [key]
         snapshots = snapshot_directory()
         params.slot_save_path = snapshots.name + os.sep
         try:
@@ -136,7 +137,7 @@ class LoadedModel(RunningModel):
             raise ModelError(
                 f"llama.cpp (xllamacpp {version('xllamacpp')}) cannot load {plan.path}: {reason}"
             ) from error
-        super().__init__(self.server.listening_address, key, snapshots)
+        super().__init__(self.server.listening_address, params.api_keys[0], snapshots)
 
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
         (self.server.handle_chat_completions if "messages" in body else self.server.handle_completions)(body, receive)
@@ -147,9 +148,25 @@ class LoadedModel(RunningModel):
 
 
 def _diagnose_load_failure(plan: ServerPlan) -> str | None:
-    """Repeat a failed load in a child process, whose log can be read, and return llama.cpp's error."""
-    command = python_module("halo_forge.models.llamacpp.diagnosis")
-    return logged_error(run_child(command, lambda: None, stdin=pickle.dumps(partial(parameters, plan))).stderr)
+    """Repeat a failed load in a child process, whose log can be read, and return llama.cpp's error.
+
+    xllamacpp raises the same exception for every cause, and llama.cpp logs its reason only to the standard error of the
+    whole process, where it would mix with other output.
+    """
+    command = [sys.executable, "-P", "-c", "import pickle, sys; pickle.load(sys.stdin.buffer)()"]
+    call = pickle.dumps(partial(_load_with_errors_shown, plan))
+    return logged_error(run_child(command, lambda: None, stdin=call).stderr)
+
+
+def _load_with_errors_shown(plan: ServerPlan) -> None:
+    params = parameters(plan)
+    import xllamacpp
+
+    params.verbosity = _ERRORS_ONLY
+    params.fit_params = False  # memory fitting logs harmless errors, which would hide the real one
+    with suppress(RuntimeError):  # a failure leads to a normal exit, which flushes the log
+        _server = xllamacpp.Server(params)
+        os._exit(0)  # closing a server that has only just started may hang
 
 
 def build() -> Build:
