@@ -277,18 +277,15 @@ def _environment() -> dict[str, str]:
 
 
 def _run_with_option(program: str, option: str) -> str:
+    command = [program, option]
     try:
-        process = subprocess.run(
-            [program, option],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            env=_environment(),
-            timeout=_QUERY_TIMEOUT_S,
-            check=False,
+        output = subprocess.check_output(
+            command, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, env=_environment(), timeout=_QUERY_TIMEOUT_S
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise EngineUnfit(f"{program} does not start ({first_line(error)}); install llama.cpp again") from error
-    if process.returncode:
-        raise EngineUnfit(f"{program} {option} fails ({last_line(process.stdout)}); install a current llama.cpp")
-    return process.stdout.decode(errors="replace")
+    except subprocess.CalledProcessError as error:
+        raise EngineUnfit(
+            f"{program} {option} fails ({last_line(error.output)}); install a current llama.cpp"
+        ) from error
+    return output.decode(errors="replace")
