@@ -86,8 +86,7 @@ class RunningModel(ABC):
 
     def __init__(self, address: str, key: str, snapshots: TemporaryDirectory[str] | None = None) -> None:
         self.address = address
-        self.snapshots = None if snapshots is None else snapshots.name
-        self._snapshots = snapshots
+        self.snapshots = snapshots
         self._client = httpx.Client(
             base_url=address,
             # llama.cpp closes a connection after a stream, at which moment another thread may be reusing it.
@@ -140,8 +139,8 @@ class RunningModel(ABC):
 
     def close(self) -> None:
         self._client.close()
-        if self._snapshots is not None:
-            self._snapshots.cleanup()
+        if self.snapshots is not None:
+            self.snapshots.cleanup()
 
     def post(self, route: str, body: JSONObject, timeout_s: float | None = _REQUEST_TIMEOUT_S) -> httpx.Response:
         """Send a POST request that generates no stream, such as one for tokenizing, and return the response."""

@@ -127,7 +127,7 @@ class _StartedModel(RunningModel):
         key, self._alias = secrets.token_hex(16), secrets.token_hex(8)
         super().__init__(f"http://127.0.0.1:{port}", key, snapshot_directory() if saves_slots else None)
         if self.snapshots is not None:
-            command = [*command, "--slot-save-path", self.snapshots]
+            command = [*command, "--slot-save-path", self.snapshots.name]
         self._log = tempfile.TemporaryFile("a+b")  # noqa: SIM115
         address_options = ["--host", "127.0.0.1", "--port", str(port), "--alias", self._alias]
         environment = {**_environment(), "LLAMA_API_KEY": key}

@@ -129,7 +129,7 @@ class PromptCache:
     def _save(self, slot: int, tokens: Sequence[int], snapshot: Snapshot) -> None:
         if not snapshot.is_reused or self._model.snapshots is None:
             return
-        weakref.finalize(snapshot, Path(self._model.snapshots, snapshot.name).unlink, missing_ok=True)
+        weakref.finalize(snapshot, Path(self._model.snapshots.name, snapshot.name).unlink, missing_ok=True)
         if self._model.slot_action(slot, "save", snapshot.name).get("n_saved") == len(tokens):
             snapshot.tokens = tokens
 
