@@ -6,7 +6,7 @@ import re
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -86,8 +86,7 @@ class RunningModel(ABC):
 
     def __init__(self, address: str, key: str, snapshots: TemporaryDirectory[str] | None = None) -> None:
         self.address = address
-        self.snapshots = None if snapshots is None else snapshots.name
-        self._snapshots = snapshots
+        self.snapshots = snapshots
         self._client = httpx.Client(
             base_url=address,
             # llama.cpp closes a connection after a stream, at which moment another thread may be reusing it.
@@ -140,8 +139,8 @@ class RunningModel(ABC):
 
     def close(self) -> None:
         self._client.close()
-        if self._snapshots is not None:
-            self._snapshots.cleanup()
+        if self.snapshots is not None:
+            self.snapshots.cleanup()
 
     def post(self, route: str, body: JSONObject, timeout_s: float | None = _REQUEST_TIMEOUT_S) -> httpx.Response:
         """Send a POST request that generates no stream, such as one for tokenizing, and return the response."""
@@ -155,8 +154,15 @@ class RunningModel(ABC):
         return first_line(error)
 
 
-Loader = Callable[[Path, int, int, LlamaOptions, threading.Event], RunningModel]
-"""Starts a server, given the tokens of each slot and the number of slots. Raises `ModelError` or `Cancelled`."""
+@dataclass(frozen=True, slots=True)
+class ServerPlan:
+    """How to start a server for the GGUF file `path`."""
+
+    path: Path
+    context: int  # the tokens of each slot
+    slots: int = 1
+    options: LlamaOptions = field(default_factory=LlamaOptions)
+    gpus: tuple[Gpu, ...] = ()  # those that it will use; see `used_gpus`
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,5 +173,5 @@ class Build:
     program: str  # the build's name, which precedes `version` in the reported engine version
     version: str
     gpus: tuple[Gpu, ...]
-    load: Loader
+    load: Callable[[ServerPlan, threading.Event], RunningModel]  # starts a server; raises `ModelError` or `Cancelled`
     is_pinned: bool  # whether this is the bundled build, which is known to support the newest request fields
