@@ -18,7 +18,7 @@ def headline(board: Leaderboard) -> str:
     standings = {name: ranks for name in board.benchmarks if (ranks := board.standings(name))}
     size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
     if not standings:
-        return f"{size}; none has two models to test against each other."
+        return _untested_headline(board, size)
     leading = [model for model in board.models if all(ranks.get(model) in MARKS for ranks in standings.values())]
     where = "every benchmark" if len(standings) == len(board.benchmarks) else ", ".join(standings)
     if not leading:
@@ -28,6 +28,16 @@ def headline(board: Leaderboard) -> str:
         but = f", but not distinguishable from all others on {', '.join(tied)}" if tied else ""
         return f"{size}. {leading[0]} is the best at {board.measure()} on {where}{but}."
     return f"{size}. The best at {board.measure()}, or not distinguishable from it, on {where}: {', '.join(leading)}."
+
+
+def _untested_headline(board: Leaderboard, size: str) -> str:
+    """Why no benchmark has a best model."""
+    contested = {name: comparison for name, comparison in board.benchmarks.items() if len(comparison.rows) > 1}
+    if not contested:
+        return f"{size}; none has two models to test against each other."
+    if unfinished := [f"{model} on {name}" for name in contested for model in contested[name].unfinished]:
+        return f"{size}. No verdict while a run is unfinished: {', '.join(unfinished)}."
+    return f"{size}. No verdict: on no benchmark do two results have counts for problems that they share."
 
 
 def legend(board: Leaderboard) -> list[str]:

@@ -121,6 +121,19 @@ def test_one_cell_is_a_table() -> None:
     assert leaderboard({("m", "x"): GRID[0]}).headline.startswith("1 model on 1 benchmark;")
 
 
+@pytest.mark.parametrize(
+    ("keys", "reason"),
+    [
+        ({"unfinished": {"state": "running"}}, "No verdict while a run is unfinished: b on x, b on y."),
+        ({"problems": None}, "No verdict: on no benchmark do two results have counts for problems that they share."),
+    ],
+)
+def test_the_headline_says_why_two_models_were_not_tested(keys: dict[str, Any], reason: str) -> None:
+    cells = {("a", name): cell("a", name, 10) for name in "xy"}
+    cells |= {("b", name): cell("b", name, 30, **keys) for name in "xy"}
+    assert leaderboard(cells).headline == f"2 models on 2 benchmarks. {reason}"
+
+
 def sized(model: str, benchmark: str, passed: int, size: int, speed: float, source: str = "m.gguf") -> Result:
     return cell(
         model,
