@@ -24,28 +24,32 @@ from halo_forge.types import Estimate, JSONObject
 
 def to_json(compared: Comparison | Leaderboard) -> JSONObject:
     """The complete comparison as JSON. A leaderboard has its table, and the comparison on each benchmark."""
+    return without_home(_document(compared, compared.baseline))
+
+
+def _document(compared: Comparison | Leaderboard, gate_baseline: str) -> JSONObject:
+    """A gate holds the models against the leaderboard's baseline, even on a benchmark where that has no result."""
     if isinstance(compared, Leaderboard):
         models = [_leaderboard_row(compared, model) for model in compared.models]
-        details = {"benchmarks": {name: to_json(comparison) for name, comparison in compared.benchmarks.items()}}
+        details = {"benchmarks": {name: _document(part, gate_baseline) for name, part in compared.benchmarks.items()}}
     else:
         models = [_row(row) for row in compared.rows]
         details = _pairs_and_categories(compared)
 
     trade_offs = compared.trade_offs
-    document = {
+    return {
         "kind": COMPARISON,
         "headline": compared.headline,
         "k": compared.k,
         "tries": compared.tries,
         "baseline": compared.baseline,
-        "gate": _gate(compared),
+        "gate": _gate(compared, gate_baseline),
         "models": [model | amounts_by_key(trade_offs, model["name"]) for model in models],
         "unbeaten": pareto_fronts(trade_offs),
         **details,
         "forced": list(compared.forced),
         "notes": list(compared.remarks),
     }
-    return without_home(document)
 
 
 def _pairs_and_categories(comparison: Comparison) -> JSONObject:
@@ -57,7 +61,7 @@ def _pairs_and_categories(comparison: Comparison) -> JSONObject:
     return {"pairs": [_pair(pair, tested_pairs) for pair in comparison.pairs], "by_category": by_category}
 
 
-def _gate(compared: Comparison | Leaderboard) -> JSONObject | None:
+def _gate(compared: Comparison | Leaderboard, baseline: str) -> JSONObject | None:
     if (gate := compared.gate) is None:
         return None
     fields: JSONObject = {
@@ -74,7 +78,7 @@ def _gate(compared: Comparison | Leaderboard) -> JSONObject | None:
                 "interval": _bounds(model.low, model.high),
                 "more_problems": model.more_problems,
                 "samples_needed": model.samples_needed,
-                "sentence": gate_sentence(compared, compared.baseline, gate.rule, model),
+                "sentence": gate_sentence(compared, baseline, gate.rule, model),
             }
             for model in gate.candidates
         ]

@@ -117,6 +117,12 @@ def test_the_gate_has_to_hold_on_every_benchmark() -> None:
     assert outcome(gains[:3], "a") == outcome([*gains[:2], gains[3]], "a") == "undecided"
 
 
+def test_the_gate_names_the_baseline_on_a_benchmark_that_lacks_it() -> None:
+    board = board_of([cell("a", "x", 10), cell("b", "x", 40), cell("b", "y", 20)], require="better")
+    (model,) = to_json(board)["benchmarks"]["y"]["gate"]["models"]
+    assert model["sentence"] == "The data cannot tell whether b is better than a: a has no result."
+
+
 def test_one_cell_is_a_table() -> None:
     assert leaderboard({("m", "x"): GRID[0]}).headline.startswith("1 model on 1 benchmark;")
 
