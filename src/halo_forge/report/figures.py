@@ -145,9 +145,9 @@ def _plot_curve(axes: Axes, curve: Curve, number: int, curve_count: int) -> Arti
     intervals = [(k, 100 * low, 100 * high) for k, _, low, high in points if low is not None and high is not None]
     if len(points) == 1:
         x_offset = 0.03 * (number - (curve_count - 1) / 2)  # so that single points do not hide each other
-        _, value, low, high = points[0]
+        k, value, low, high = points[0]
         errors = None if low is None or high is None else [[value - 100 * low], [100 * high - value]]
-        return axes.errorbar([1 + x_offset], [value], yerr=errors, fmt="o", color=colour, capsize=3).lines[0]
+        return axes.errorbar([k * (1 + x_offset)], [value], yerr=errors, fmt="o", color=colour, capsize=3).lines[0]
     ks = [k for k, *_ in points]
     (line,) = axes.plot(ks, [value for _, value, _, _ in points], style, color=colour, marker="o", markersize=3)
     if intervals:

@@ -13,12 +13,14 @@ from rich.text import Text
 
 from halo_forge.comparison import Comparison
 from halo_forge.comparison.build import build_comparison
+from halo_forge.report.chart_data import Curve
 from halo_forge.report.comparison_formats import to_csv
 from halo_forge.report.console import TextConsole
-from halo_forge.report.figures import figures
+from halo_forge.report.figures import _pass_at_k_figure, figures
 from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import plain_table
 from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.types import Estimate
 from support.comparing import discordant, result
 
 NAMES = [
@@ -108,6 +110,13 @@ def test_a_name_is_no_latex(name: str, cell: str) -> None:
 
 
 @pytest.mark.slow
+def test_a_figure_draws_a_single_point_at_its_k() -> None:
+    pytest.importorskip("matplotlib")
+    curve = Curve("a", {10: Estimate(0.5, None, None, 40, 0)})
+    (point,) = _pass_at_k_figure([curve], ["a"], "").axes[0].lines
+    assert point.get_data() == ([10], [50])
+
+
 def test_a_figure_names_every_result() -> None:
     pytest.importorskip("matplotlib")
     names = ["_hidden", "$x^$", "模型", "long-" * 30]
