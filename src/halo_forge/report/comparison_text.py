@@ -174,13 +174,11 @@ def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
 
 def _why_undecided(pair: Pair, conjunction: str = "because") -> str:
     """The end of a headline: why a gap is not shown to be real."""
-    if pair.problems is None or pair.why_not is not None:
-        return f"{conjunction} the gap could not be tested"
     if _has_too_few_problems(pair):
         unit = _observation(pair)
         subject = pluralise(pair.groups or pair.problems, f"{unit} is", f"{unit}s are")
         return f"{conjunction} {subject} too few: a verdict needs at least {pair.fewest_differing}"
-    return f"{conjunction} on {pluralise(pair.problems, 'problem')} chance alone can cause that"
+    return f"{conjunction} on {pluralise(pair.problems or 0, 'problem')} chance alone can cause that"
 
 
 def _has_too_few_problems(pair: Pair) -> bool:
