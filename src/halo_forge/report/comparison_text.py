@@ -83,7 +83,7 @@ def sentence(pair: Pair, pair_count: int) -> str:
     start = f"{pair.a} - {pair.b}: "
     if pair.why_not is not None or pair.difference is None or pair.p_holm is None:
         return f"{start}no verdict: {pair.why_not}."
-    interval = "no interval (a single problem)"
+    interval = f"no interval (a single {_observation(pair)})"
     if pair.low is not None and pair.high is not None:
         interval = f"95% CI [{format_bound(pair.low)}, {format_bound(pair.high)}]"
     corrected = f" (Holm, {pair_count} pairs)" if pair_count > 1 else ""
@@ -113,7 +113,7 @@ def conclusions(comparison: Comparison) -> Iterator[str]:
             conclusion = f"no verdict: {pair.why_not}."
         elif pair.distinguishable:
             conclusion = f"{pair.direction}."
-        elif not _has_too_few_problems(pair):
+        elif not _too_few_problems(pair):
             conclusion = "not distinguishable."
         else:
             continue
@@ -174,15 +174,17 @@ def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
 
 def _why_undecided(pair: Pair, conjunction: str = "because") -> str:
     """The end of a headline: why a gap is not shown to be real."""
-    if _has_too_few_problems(pair):
-        unit = _observation(pair)
-        subject = pluralise(pair.groups or pair.problems, f"{unit} is", f"{unit}s are")
-        return f"{conjunction} {subject} too few: a verdict needs at least {pair.fewest_differing}"
+    if too_few := _too_few_problems(pair):
+        return f"{conjunction} {too_few}"
     return f"{conjunction} on {pluralise(pair.problems or 0, 'problem')} chance alone can cause that"
 
 
-def _has_too_few_problems(pair: Pair) -> bool:
-    return (pair.groups or pair.problems or 0) < (pair.fewest_differing or 0)  # even if all differed
+def _too_few_problems(pair: Pair) -> str | None:
+    """A clause that says so, if a pair has too few problems for a verdict even if all of them differed."""
+    count, unit = pair.groups or pair.problems or 0, _observation(pair)
+    if count >= (pair.fewest_differing or 0):
+        return None
+    return f"{pluralise(count, f'{unit} is', f'{unit}s are')} too few: a verdict needs at least {pair.fewest_differing}"
 
 
 def _score(row: Row, k: int) -> float:
@@ -203,9 +205,8 @@ def _consequence(pair: Pair, difference: float) -> str:
         return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:
         return "One problem says nothing about others."
-    if _has_too_few_problems(pair):
-        count = pair.groups or pair.problems
-        return f"{count} {_observation(pair)}s are too few: a verdict needs at least {pair.fewest_differing}."
+    if too_few := _too_few_problems(pair):
+        return f"{too_few}."
     if pair.differing == 0:
         return f"Every {_observation(pair)} scores the same with both."
     if pair.p_holm is not None and pair.p_holm <= ALPHA:

@@ -13,7 +13,7 @@ from halo_forge.comparison import Requirement, Rule, compare
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
 from halo_forge.report.comparison_terminal import render
-from halo_forge.report.comparison_text import headline, sentence
+from halo_forge.report.comparison_text import against_baseline, headline, sentence
 from halo_forge.report.numbers import format_bound, format_p, format_points
 from halo_forge.report.table_formats import to_latex, to_markdown
 from support.comparing import changed, discordant, result, write_result
@@ -209,3 +209,11 @@ def test_notes_show_no_hashes_of_prompts() -> None:
     assert notes({"prompts": "12ab", "program": "pi"}, {"prompts": "34cd", "program": "aider"}) == (
         "the agent's program: pi in r0.json, aider in r1.json",
     )
+
+
+def test_a_single_group_is_not_called_a_single_problem() -> None:
+    problems = {name: {"n": 1, "c": 1, "group": "g"} for name in ("p0", "p1")}
+    results = [changed(result(name, [(1, 1)] * 2), problems=problems) for name in "ab"]
+    ((_, line),) = against_baseline(build_comparison(results, "a", (1,)))
+    assert "no interval (a single group)" in line
+    assert line.endswith("1 group is too few: a verdict needs at least 6.")
