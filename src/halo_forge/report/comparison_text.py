@@ -253,23 +253,19 @@ _Value = TypeVar("_Value", bound=str | Cell)
 def comparison_table(comparison: Comparison) -> Table:
     """A row for each result, without empty columns. With ``--require``, the difference columns are omitted."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
-    has_official_rates = any(row.result.swe_bench is not None for row in comparison.rows)
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
     table = []
     for row in comparison.rows:
-        first_k, *other_ks = comparison.ks
-        cells = {"model": Cell(row.result.name), comparison.measure(first_k): pass_at_k_cell(row, first_k)}
+        cells = {"model": Cell(row.result.name), comparison.measure(): pass_at_k_cell(row, comparison.k)}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
         if comparison.gate is None and any(pair.p_holm is not None for pair in comparison.pairs):
             cells["difference"], cells[p_title] = _difference_and_p(comparison, row.result.name)
-        cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in other_ks}
+        cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in comparison.ks[1:]}
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
-        if has_official_rates:
-            cells["official rate"] = _official_rate_cell(row)
-        if not all(is_agent(other.result) for other in comparison.rows):
-            # An agent's compile rate mostly counts empty patches.
-            cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
+        cells["official rate"] = _official_rate_cell(row)
+        # An agent's compile rate mostly counts empty patches.
+        cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
         tokens = row.result.tokens
         if any(is_agent(other.result) for other in comparison.rows):  # an agent reads far more than it writes
             cells |= {"tokens in": _tokens_cell(row, tokens.prompt), "tokens out": _tokens_cell(row, tokens.completion)}
