@@ -282,15 +282,13 @@ def comparison_table(comparison: Comparison) -> Table:
 def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
     """The cells that compare a result with the baseline. Only a significant difference is coloured."""
     pair = comparison.against_baseline(name)
-    no_difference = Cell("baseline" if name == comparison.baseline else UNKNOWN)
     if pair is None:
-        return no_difference, Cell("")
-    p = Cell(UNKNOWN if pair.p_holm is None else format_p(pair.p_holm))
-    if pair.difference is None:
-        return no_difference, p
+        return Cell("baseline"), Cell("")
+    if pair.difference is None or pair.p_holm is None:
+        return Cell(UNKNOWN), Cell(UNKNOWN)
     bounds = "" if pair.low is None or pair.high is None else format_bounds(pair.low, pair.high)
     tone = str(pair.direction) if pair.distinguishable else ""
-    return Cell(f"{format_points(pair.difference)} pts", bounds, tone), p
+    return Cell(f"{format_points(pair.difference)} pts", bounds, tone), Cell(format_p(pair.p_holm))
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
