@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.comparison.checks import common_problems
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.companion_files import ResultEvidence, joined_id
 from halo_forge.results.schema import Result
@@ -42,15 +43,13 @@ def curves(comparison: Comparison) -> list[Curve]:
 
     A result without per-problem counts gets the pass@k values that its file states.
     """
-    tallies = [row.result.problems for row in comparison.rows if row.result.problems is not None]
-    shared_ids = [name for name in tallies[0] if all(name in problems for problems in tallies)] if tallies else []
+    shared_ids = common_problems([row.result for row in comparison.rows])
     all_curves = []
     for row in comparison.rows:
         problems = first_try(row.result).problems
         if problems is None:
-            total = 0 if row.total is None else row.total
             stored_rates = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
-            points = {k: Estimate(value, None, None, total, 0) for k, value in stored_rates.items()}
+            points = {k: Estimate(value, None, None, row.total or 0, 0) for k, value in stored_rates.items()}
         else:
             counts = [(problems[name].n, problems[name].c) for name in shared_ids]  # samples, passes
             max_k = min((n for n, _ in counts), default=0)
