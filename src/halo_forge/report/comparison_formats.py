@@ -64,11 +64,7 @@ def _pairs_and_categories(comparison: Comparison) -> JSONObject:
 def _gate(compared: Comparison | Leaderboard, baseline: str) -> JSONObject | None:
     if (gate := compared.gate) is None:
         return None
-    fields: JSONObject = {
-        "require": gate.rule.require,
-        "margin_points": gate.rule.margin_points,
-        "outcome": gate.outcome,
-    }
+    fields: JSONObject = {**asdict(gate.rule), "outcome": gate.outcome}
     if isinstance(compared, Comparison):  # a leaderboard lists the models under each of its benchmarks
         fields["models"] = [
             {
