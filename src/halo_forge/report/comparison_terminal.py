@@ -24,7 +24,6 @@ from halo_forge.report.comparison_text import (
     comparison_table,
     conclusions,
     endings_table,
-    headline,
     per_problem_lines,
     rate_cell,
     rerun_sentence,
@@ -49,7 +48,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     pair = _pair_to_detail(comparison)
     shows_details = is_verbose() or len(comparison.rows) <= 2
     return paragraphs(
-        gate_texts(comparison) or [Text(headline(comparison), "bold")],
+        gate_texts(comparison) or [Text(comparison.headline, "bold")],
         fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
