@@ -83,7 +83,7 @@ def sentence(pair: Pair, pair_count: int) -> str:
     start = f"{pair.a} - {pair.b}: "
     if pair.why_not is not None or pair.difference is None or pair.p_holm is None:
         return f"{start}no verdict: {pair.why_not}."
-    interval = "no interval (a single problem)"
+    interval = f"no interval (a single {_observation(pair)})"
     if pair.low is not None and pair.high is not None:
         interval = f"95% CI [{format_bound(pair.low)}, {format_bound(pair.high)}]"
     corrected = f" (Holm, {pair_count} pairs)" if pair_count > 1 else ""
@@ -113,7 +113,7 @@ def conclusions(comparison: Comparison) -> Iterator[str]:
             conclusion = f"no verdict: {pair.why_not}."
         elif pair.distinguishable:
             conclusion = f"{pair.direction}."
-        elif not _has_too_few_problems(pair):
+        elif not _too_few_problems(pair):
             conclusion = "not distinguishable."
         else:
             continue
@@ -174,17 +174,17 @@ def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
 
 def _why_undecided(pair: Pair, conjunction: str = "because") -> str:
     """The end of a headline: why a gap is not shown to be real."""
-    if pair.problems is None or pair.why_not is not None:
-        return f"{conjunction} the gap could not be tested"
-    if _has_too_few_problems(pair):
-        unit = _observation(pair)
-        subject = pluralise(pair.groups or pair.problems, f"{unit} is", f"{unit}s are")
-        return f"{conjunction} {subject} too few: a verdict needs at least {pair.fewest_differing}"
-    return f"{conjunction} on {pluralise(pair.problems, 'problem')} chance alone can cause that"
+    if too_few := _too_few_problems(pair):
+        return f"{conjunction} {too_few}"
+    return f"{conjunction} on {pluralise(pair.problems or 0, 'problem')} chance alone can cause that"
 
 
-def _has_too_few_problems(pair: Pair) -> bool:
-    return (pair.groups or pair.problems or 0) < (pair.fewest_differing or 0)  # even if all differed
+def _too_few_problems(pair: Pair) -> str | None:
+    """A clause that says so, if a pair has too few problems for a verdict even if all of them differed."""
+    count, unit = pair.groups or pair.problems or 0, _observation(pair)
+    if count >= (pair.fewest_differing or 0):
+        return None
+    return f"{pluralise(count, f'{unit} is', f'{unit}s are')} too few: a verdict needs at least {pair.fewest_differing}"
 
 
 def _score(row: Row, k: int) -> float:
@@ -205,9 +205,8 @@ def _consequence(pair: Pair, difference: float) -> str:
         return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:
         return "One problem says nothing about others."
-    if _has_too_few_problems(pair):
-        count = pair.groups or pair.problems
-        return f"{count} {_observation(pair)}s are too few: a verdict needs at least {pair.fewest_differing}."
+    if too_few := _too_few_problems(pair):
+        return f"{too_few}."
     if pair.differing == 0:
         return f"Every {_observation(pair)} scores the same with both."
     if pair.p_holm is not None and pair.p_holm <= ALPHA:
@@ -254,23 +253,19 @@ _Value = TypeVar("_Value", bound=str | Cell)
 def comparison_table(comparison: Comparison) -> Table:
     """A row for each result, without empty columns. With ``--require``, the difference columns are omitted."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
-    has_official_rates = any(row.result.swe_bench is not None for row in comparison.rows)
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
     table = []
     for row in comparison.rows:
-        first_k, *other_ks = comparison.ks
-        cells = {"model": Cell(row.result.name), comparison.measure(first_k): pass_at_k_cell(row, first_k)}
+        cells = {"model": Cell(row.result.name), comparison.measure(): pass_at_k_cell(row, comparison.k)}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
         if comparison.gate is None and any(pair.p_holm is not None for pair in comparison.pairs):
             cells["difference"], cells[p_title] = _difference_and_p(comparison, row.result.name)
-        cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in other_ks}
+        cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in comparison.ks[1:]}
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
-        if has_official_rates:
-            cells["official rate"] = _official_rate_cell(row)
-        if not all(is_agent(other.result) for other in comparison.rows):
-            # An agent's compile rate mostly counts empty patches.
-            cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
+        cells["official rate"] = _official_rate_cell(row)
+        # An agent's compile rate mostly counts empty patches.
+        cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
         tokens = row.result.tokens
         if any(is_agent(other.result) for other in comparison.rows):  # an agent reads far more than it writes
             cells |= {"tokens in": _tokens_cell(row, tokens.prompt), "tokens out": _tokens_cell(row, tokens.completion)}
@@ -287,15 +282,13 @@ def comparison_table(comparison: Comparison) -> Table:
 def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
     """The cells that compare a result with the baseline. Only a significant difference is coloured."""
     pair = comparison.against_baseline(name)
-    no_difference = Cell("baseline" if name == comparison.baseline else UNKNOWN)
     if pair is None:
-        return no_difference, Cell("")
-    p = Cell(UNKNOWN if pair.p_holm is None else format_p(pair.p_holm))
-    if pair.difference is None:
-        return no_difference, p
+        return Cell("baseline"), Cell("")
+    if pair.difference is None or pair.p_holm is None:
+        return Cell(UNKNOWN), Cell(UNKNOWN)
     bounds = "" if pair.low is None or pair.high is None else format_bounds(pair.low, pair.high)
     tone = str(pair.direction) if pair.distinguishable else ""
-    return Cell(f"{format_points(pair.difference)} pts", bounds, tone), p
+    return Cell(f"{format_points(pair.difference)} pts", bounds, tone), Cell(format_p(pair.p_holm))
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:

@@ -117,8 +117,27 @@ def test_the_gate_has_to_hold_on_every_benchmark() -> None:
     assert outcome(gains[:3], "a") == outcome([*gains[:2], gains[3]], "a") == "undecided"
 
 
+def test_the_gate_names_the_baseline_on_a_benchmark_that_lacks_it() -> None:
+    board = board_of([cell("a", "x", 10), cell("b", "x", 40), cell("b", "y", 20)], require="better")
+    (model,) = to_json(board)["benchmarks"]["y"]["gate"]["models"]
+    assert model["sentence"] == "The data cannot tell whether b is better than a: a has no result."
+
+
 def test_one_cell_is_a_table() -> None:
     assert leaderboard({("m", "x"): GRID[0]}).headline.startswith("1 model on 1 benchmark;")
+
+
+@pytest.mark.parametrize(
+    ("keys", "reason"),
+    [
+        ({"unfinished": {"state": "running"}}, "No verdict while a run is unfinished: b on x, b on y."),
+        ({"problems": None}, "No verdict: on no benchmark do two results have counts for problems that they share."),
+    ],
+)
+def test_the_headline_says_why_two_models_were_not_tested(keys: dict[str, Any], reason: str) -> None:
+    cells = {("a", name): cell("a", name, 10) for name in "xy"}
+    cells |= {("b", name): cell("b", name, 30, **keys) for name in "xy"}
+    assert leaderboard(cells).headline == f"2 models on 2 benchmarks. {reason}"
 
 
 def sized(model: str, benchmark: str, passed: int, size: int, speed: float, source: str = "m.gguf") -> Result:
