@@ -14,7 +14,6 @@ from mlflow.entities import Metric, Param, Run
 from halo_forge.report.tracking.base import PROJECT, TrackerRecord
 
 _TAG = "halo_forge.id"
-_BATCH_SIZE = 100  # a server accepts at most this many settings at once
 
 
 def log(record: TrackerRecord) -> None:
@@ -24,10 +23,7 @@ def log(record: TrackerRecord) -> None:
     run_id, now = run.info.run_id, int(time.time() * 1000)
     metrics = [Metric(name, value, now, record.step) for name, value in record.metrics.items()]
     params = [Param(name, str(value)) for name, value in record.settings.items() if name not in run.data.params]
-    for start in range(0, len(params), _BATCH_SIZE):
-        client.log_batch(run_id, params=params[start : start + _BATCH_SIZE])
-    for start in range(0, len(metrics), _BATCH_SIZE):
-        client.log_batch(run_id, metrics=metrics[start : start + _BATCH_SIZE])
+    client.log_batch(run_id, metrics=metrics, params=params)  # the client splits it by the server's limits
     client.log_artifact(run_id, record.file)
     client.set_terminated(run_id)
 
