@@ -8,15 +8,14 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from markdown_it import MarkdownIt
+from markdown_it.token import Token
 
 from halo_forge._util.truncate import CUT
 from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject
-
-if TYPE_CHECKING:
-    from markdown_it import MarkdownIt
-    from markdown_it.token import Token
 
 Tree = list[Any]
 """Nodes, each a text or ``[tag, *nodes]``: ``a *b*`` is ``[["p", "a ", ["em", "b"]]]``.
@@ -27,6 +26,7 @@ The first child of ``pre`` is its language. The first child of ``li`` is its num
 _LONGEST_TEXT = 30_000  # characters; this bounds the time that a hostile text can take
 _MAX_NESTING = 20
 _RULES = ("table", "code", "fence", "hr", "list", "heading", "backticks", "emphasis")
+_PARSER = MarkdownIt("zero", {"maxNesting": _MAX_NESTING}).enable(_RULES)
 
 
 def with_trees(content: JSONObject) -> JSONObject:
@@ -58,16 +58,9 @@ def tree_of(text: str) -> Tree | None:
     """Parse a text; ``None`` if parsing would lose some of it, in which case it is shown as plain text."""
     if len(text) > _LONGEST_TEXT or text.endswith(CUT) or "\0" in text:
         return None
-    tokens = list(_flat(_parser().parse(text)))
+    tokens = list(_flat(_PARSER.parse(text)))
     is_too_deep = any(token.level >= _MAX_NESTING - 1 for token in tokens)  # the parser has stopped there
     return None if is_too_deep or _has_uneven_rows(text, tokens) else _tree(tokens)
-
-
-@functools.cache
-def _parser() -> MarkdownIt:
-    from markdown_it import MarkdownIt
-
-    return MarkdownIt("zero", {"maxNesting": _MAX_NESTING}).enable(_RULES)
 
 
 def _flat(tokens: Sequence[Token]) -> Iterator[Token]:
