@@ -14,6 +14,7 @@ from __future__ import annotations
 import base64
 import json
 import zlib
+from bisect import insort
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -45,6 +46,8 @@ _OUTCOME_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))  # the index ha
 _STAGE_LETTERS = {Stage.RUNNING: "P", Stage.INTERRUPTED: "S", Stage.WAITING: "Q"}
 _KEYS_CUT_IN_MIDDLE = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
 
+_Columns = list[list[StoredAnswer]]  # the answers to one problem: a list for each result, by sample index
+
 
 @dataclass(frozen=True, slots=True)
 class Packed:
@@ -68,18 +71,18 @@ def pack(
     index = page_index(comparison, evidences)
     if not any(evidence.answers or evidence.unjudged for evidence in evidences):
         return Packed(index, (), ())
-    answers = [_by_problem(evidence) for evidence in evidences]
-    contents = [without_home(_content(entry["id"], evidences, answers)) for entry in index["problems"]]
+    answers = _by_problem(evidences)
+    contents = [without_home(_content(entry["id"], evidences, answers[entry["id"]])) for entry in index["problems"]]
     return _cut_to_fit(index, contents, largest)
 
 
 def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
     """The data for the page's list of problems: ids, previews of prompts, outcomes, episode outlines, and labels."""
-    answers = [_by_problem(evidence) for evidence in evidences]
+    answers = _by_problem(evidences)
     results = [first_try(result) for result in results_by_model(comparison)]
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
-    names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
+    names = dict.fromkeys(chain(*by_result, answers, (row["id"] for row in unjudged)))
     # Include problems that have no sample yet, because a served page adds their episodes when they start.
     # The order is reversed so that the first result's prompt wins.
     prompts = {name: problem.prompt for evidence in evidences[::-1] for name, problem in evidence.problems.items()}
@@ -90,7 +93,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
         "facts": FACT_LABELS,
-        "problems": [_index_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
+        "problems": [_index_entry(name, _stored_problem(name, evidences), results, answers[name]) for name in names],
         "tasks": task_starts(prompts),
         "unjudged": unjudged,
     }
@@ -113,7 +116,7 @@ def unjudged_rows(evidences: Sequence[ResultEvidence]) -> list[JSONObject]:
 
 def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObject:
     """The whole texts of one problem, and of each result's answers to it."""
-    return with_trees(_content(name, evidences, [_by_problem(evidence) for evidence in evidences]))
+    return with_trees(_content(name, evidences, _by_problem(evidences)[name]))
 
 
 def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
@@ -122,28 +125,22 @@ def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredPro
     return min(stored, key=lambda problem: problem.reference is None, default=None)
 
 
-def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
-    by_problem: dict[str, list[StoredAnswer]] = defaultdict(list)
-    for answer in evidence.answers:
-        by_problem[answer.sample.problem_id].append(answer)
-    for answers in by_problem.values():
-        answers.sort(key=lambda answer: answer.sample.index)
+def _by_problem(evidences: Sequence[ResultEvidence]) -> defaultdict[str, _Columns]:
+    by_problem: defaultdict[str, _Columns] = defaultdict(lambda: [[] for _ in evidences])
+    for model, evidence in enumerate(evidences):
+        for answer in evidence.answers:
+            column = by_problem[answer.sample.problem_id][model]
+            insort(column, answer, key=lambda other: other.sample.index)
     return by_problem
 
 
-def _index_entry(
-    name: str,
-    problem: StoredProblem | None,
-    results: Sequence[Result],
-    answers: Sequence[dict[str, list[StoredAnswer]]],
-) -> JSONObject:
+def _index_entry(name: str, problem: StoredProblem | None, results: Sequence[Result], columns: _Columns) -> JSONObject:
     """One problem's entry in the page's index: each result's counts, and a letter for the outcome of each sample.
 
     Both describe the first try. ``later`` has the number of samples that passed in a later one.
     """
     counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
-    columns = [column.get(name, []) for column in answers]
     repaired = [[position for position, answer in enumerate(column) if _is_repaired(answer)] for column in columns]
     indices = [[answer.sample.index for answer in column] for column in columns]
     skips_indices = any(column != list(range(len(column))) for column in indices)
@@ -166,13 +163,11 @@ def _is_repaired(answer: StoredAnswer) -> bool:
     return any(later.verdict.passed for later in answer.later)
 
 
-def _content(
-    name: str, evidences: Sequence[ResultEvidence], answers: Sequence[dict[str, list[StoredAnswer]]]
-) -> JSONObject:
+def _content(name: str, evidences: Sequence[ResultEvidence], answers: _Columns) -> JSONObject:
     columns = []
     for evidence, judged in zip(evidences, answers, strict=True):
         unjudged = [episode for episode in evidence.unjudged if episode.sample.problem_id == name]
-        columns.append([*map(_answer, judged.get(name, ())), *map(_unjudged_answer, unjudged)])
+        columns.append([*map(_answer, judged), *map(_unjudged_answer, unjudged)])
     fields = None
     if (problem := _stored_problem(name, evidences)) is not None:
         has_episode = any("episode" in answer for answer in chain(*columns))
