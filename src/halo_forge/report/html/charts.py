@@ -51,7 +51,7 @@ class _Frame:
         return _LEFT + share * (_WIDTH - _LEFT - _RIGHT)
 
     def y(self, value: float) -> float:
-        share = min(1.0, value / self.y_high) if self.y_high > 0 else 0.0
+        share = min(1.0, value / self.y_high)
         return _HEIGHT - _BOTTOM - share * (_HEIGHT - _TOP - _BOTTOM)
 
 
