@@ -72,8 +72,7 @@ def transposed(table: Table, *, even_single_row: bool = False) -> Table:
     if not min_rows <= len(table) <= MAX_COLUMNS:
         return table
     names_title, *titles = table[0]
-    names = [name.value if isinstance(name, Cell) else name for name in (row[names_title] for row in table)]
-    return [{"": title, **{name: row[title] for name, row in zip(names, table, strict=True)}} for title in titles]
+    return [{"": title, **{str(row[names_title]): row[title] for row in table}} for title in titles]
 
 
 def text_lines(text: str) -> Markup:
