@@ -21,9 +21,8 @@ from halo_forge.types.episode import AgentFormat, Call, Ending, Step
 
 def endings_section(rows: Sequence[Row]) -> Section | None:
     """The section with a row for each ending, and a column for each result; ``None`` if no result is an agent's."""
-    results = [row.result for row in rows]
     caveats = [caveat for row in rows for caveat in row.caveats]
-    agents = {result.name: result.agent for result in results if result.agent is not None}
+    agents = {row.result.name: row.result.agent for row in rows if row.result.agent is not None}
     names = dict.fromkeys([*Ending, *(name for agent in agents.values() for name in agent.endings)])
     table = []
     for name in map(str, names):
@@ -34,14 +33,15 @@ def endings_section(rows: Sequence[Row]) -> Section | None:
         advice = dict.fromkeys(caveat.advice for caveat in caveats if ending_of(caveat) == name)
         row: dict[str, str | Cell] = {"": Cell(title, "; ".join([ENDING_MEANINGS.get(name, ""), *advice]))}
         for model, count in counts.items():
-            episodes = "0" if count is None else f"{count.episodes:,}"
-            passed = "0" if count is None else f"{count.passed:,}"
-            if len(results) == 1:
-                row |= {"episodes": episodes, "passed": passed}
+            if count is None:
+                row[model] = "0"
+            elif len(rows) == 1:
+                row |= {"episodes": f"{count.episodes:,}", "passed": f"{count.passed:,}"}
             else:
-                row[model] = Cell(filter_link(episodes, ending=name, model=model), f"{passed} passed") if count else "0"
+                link = filter_link(f"{count.episodes:,}", ending=name, model=model)
+                row[model] = Cell(link, f"{count.passed:,} passed")
         table.append(row)
-    return Section("episodes", "Endings", table=table, open_table=True, is_narrow=len(results) < 3) if table else None
+    return Section("episodes", "Endings", table=table, open_table=True, is_narrow=len(rows) < 3) if table else None
 
 
 def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
