@@ -140,31 +140,30 @@ def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) ->
 
 def hardware_section(rows: Sequence[Row]) -> Section | None:
     """All numbers under ``hardware``, and charts over time; ``None`` if no file has any."""
-    models = [row.result.name for row in rows]
-    hardware = [row.result.hardware or Hardware() for row in rows]
-    numbers = [dict(_flat_measurements(usage.model_dump(exclude_unset=True))) for usage in hardware]
+    hardware = {row.result.name: row.result.hardware or Hardware() for row in rows}
+    numbers = {model: dict(_measurements(usage.model_dump(exclude_unset=True))) for model, usage in hardware.items()}
     table = [
-        {"": name, **{model: values.get(name, "n/a") for model, values in zip(models, numbers, strict=True)}}
-        for name in dict.fromkeys(itertools.chain(*numbers))
+        {"": name, **{model: values.get(name, "n/a") for model, values in numbers.items()}}
+        for name in dict.fromkeys(itertools.chain(*numbers.values()))
     ]
-    series = [_series(usage.series) for usage in hardware]
+    series = {model: _series(usage.series) for model, usage in hardware.items()}
     svg_charts = []
-    for name in dict.fromkeys(itertools.chain(*series)):
-        lines = {model: points.get(name, []) for model, points in zip(models, series, strict=True)}
+    for name in dict.fromkeys(itertools.chain(*series.values())):
+        lines = {model: points.get(name, []) for model, points in series.items()}
         y_limit = 100.0 if name.endswith("_pct") else math.inf
         svg_charts.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", y_limit))
-    remarks = list(dict.fromkeys(line for usage in hardware for line in _remarks(usage)))
+    remarks = list(dict.fromkeys(line for usage in hardware.values() for line in _remarks(usage)))
     return _section("hardware", "Hardware", svg_charts, table, remarks=remarks)
 
 
-def _flat_measurements(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+def _measurements(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
     """Nested hardware measurements as (label, text) pairs. Unknown values are left out; `_remarks` says why."""
     for key, inner in value.items():
         name = prefix + key.replace("_", " ")
         if key in ("series", "reasons") or isinstance(inner, bool):
             continue
         if isinstance(inner, dict):
-            yield from _flat_measurements(inner, "" if key == "phases" else f"{name}: ")
+            yield from _measurements(inner, "" if key == "phases" else f"{name}: ")
         elif isinstance(inner, str):
             yield name, inner
         elif isinstance(inner, int | float) and abs(inner) <= sys.float_info.max:  # neither NaN nor too large
