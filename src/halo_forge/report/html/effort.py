@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 import sys
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -129,10 +130,8 @@ def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) ->
         return {}
     lines = {}
     for row, values in zip(rows, values_by_row, strict=True):
-        counts = [0] * _BINS
-        for value in values:
-            counts[min(_BINS - 1, int(value / bin_width))] += 1
-        shares = [100 * count / len(values) for count in counts] if values else []
+        counts = Counter(min(_BINS - 1, int(value / bin_width)) for value in values)
+        shares = [100 * counts[bin_] / len(values) for bin_ in range(_BINS)] if values else []
         steps = [(edge * bin_width, share) for bin_, share in enumerate(shares) for edge in (bin_, bin_ + 1)]
         lines[row.result.name] = steps
     return lines
