@@ -28,7 +28,7 @@ _METRIC_FIELDS = {
     "later_tries",
     "feedback_gain",
 }
-_REPLACEMENTS = {"@": "_at_", "^": "_hat_", "+": "p"}
+_REPLACEMENTS = str.maketrans({"@": "_at_", "^": "_hat_", "+": "p"})
 _MAX_NAME_PART_CHARS = 60  # per part between slashes; MLflow allows 250 characters for a whole name
 _MAX_SETTING_CHARS = 500  # the result file has the full text
 
@@ -82,8 +82,7 @@ def _flatten(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, 
 
 def _safe_name(key: str) -> str:
     """Convert `key` to a part of a name that every tracker accepts: ``pass@1`` becomes ``pass_at_1``."""
-    for sign, replacement in _REPLACEMENTS.items():
-        key = key.replace(sign, replacement)
+    key = key.translate(_REPLACEMENTS)
     key = re.sub(r"[^A-Za-z0-9_.-]", "_", key)[:_MAX_NAME_PART_CHARS]
     return key if key.strip(".") else "_" + key.replace(".", "_")  # not empty, "." or ".."
 
