@@ -173,7 +173,6 @@ def _content(name: str, evidences: Sequence[ResultEvidence], answers: _Columns) 
         has_episode = any("episode" in answer for answer in chain(*columns))
         fields = {
             "prompt": problem.prompt,
-            "difficulty": problem.difficulty,
             "tests": problem.tests,
             "original": problem.original,
             "reference": problem.reference if has_episode else None,
