@@ -35,10 +35,6 @@ _MAX_LOST_HOSTS = 3  # give up after this many lost workspaces at one step; its 
 _RESUMABLE_ENDINGS = (Ending.REFUSED, Ending.STEP_LIMIT)
 
 
-class _NoReply(Exception):
-    """The server gave no reply."""
-
-
 @dataclass(frozen=True, slots=True)
 class Agent:
     """What all episodes of a run share.
@@ -62,7 +58,7 @@ class Agent:
         player.report_progress()
         try:
             return player.play(ask)
-        except (_NoReply, JudgeError) as error:
+        except JudgeError as error:
             unfinished_sample = player.sample(ending=None, answer=Answer("", SampleForm.PATCH))
             return replace(unfinished_sample, finish_reason=FinishReason.ERROR, error=str(error))
 
@@ -102,7 +98,7 @@ class _Player:
             started = time.monotonic()
             reply = ask(self._request())
             if reply.error is not None:
-                raise _NoReply(reply.error)
+                raise JudgeError(reply.error)
             if reply.refusal is not None:
                 self._refusal = reply.refusal
                 return Ending.REFUSED
