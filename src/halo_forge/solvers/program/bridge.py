@@ -54,10 +54,10 @@ Response = Reply | RequestError | None
 
 @dataclass(eq=False, slots=True)
 class _PendingRequest:
-    """A request whose outcome has not been delivered yet. `client` is the connection that waits for it, if any does."""
+    """A request whose outcome has not been delivered yet. `client` is the connection that has sent it last."""
 
     digest: bytes
-    client: socket.socket | None
+    client: socket.socket
     outcome: Future[Response] = field(default_factory=Future)
 
 
@@ -121,9 +121,6 @@ class Bridge:
         finally:
             with self._lock:
                 self._connections.remove(connection)
-                for request in self._requests:
-                    if request.client is connection:
-                        request.client = None
                 connection.close()
 
     def submit(self, body: bytes, incoming: Incoming, client: socket.socket, claim: Claim) -> _PendingRequest:
@@ -134,14 +131,14 @@ class Bridge:
         digest = hashlib.sha256(body).digest()
         with self._lock:
             for request in self._requests:
-                if request.digest == digest and (request.client is None or _has_disconnected(request.client)):
+                if request.digest == digest and self._has_left(request.client):
                     self._warn_of_repetition()
                     request.client = client
                     claim.release()
                     return request
             if len(self._requests) >= MAX_OPEN_REQUESTS:  # make room: forget the finished ones that nobody waits for
                 self._requests = [
-                    other for other in self._requests if other.client is not None or not other.outcome.done()
+                    other for other in self._requests if other.client in self._connections or not other.outcome.done()
                 ]
             if len(self._requests) >= MAX_OPEN_REQUESTS:
                 raise RequestError(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
@@ -164,8 +161,16 @@ class Bridge:
     def delivered(self, request: _PendingRequest, client: socket.socket) -> None:
         """Forget a request, unless its client has left and may repeat it."""
         with self._lock:
-            if request.client is client and not _has_disconnected(client):
+            if request.client is client and not self._has_left(client):
                 self._requests.remove(request)
+
+    def _has_left(self, client: socket.socket) -> bool:
+        """Whether either side has closed the connection. The caller holds the lock."""
+        if client not in self._connections:
+            return True
+        poller = select.poll()
+        poller.register(client, select.POLLRDHUP)
+        return bool(poller.poll(0))
 
 
 class _Handler(LimitedHandler):
@@ -309,12 +314,6 @@ def _stated_size(text: str, base: int, max_size: int) -> int:
             HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_BODY_BYTES // 1024**2} MB at most"
         )
     return size
-
-
-def _has_disconnected(client: socket.socket) -> bool:
-    poller = select.poll()
-    poller.register(client, select.POLLRDHUP)
-    return bool(poller.poll(0))
 
 
 def _start_thread(work: Callable[..., None], *arguments: object) -> threading.Thread:
