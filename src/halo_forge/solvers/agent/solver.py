@@ -47,18 +47,16 @@ class AgentSolver:
     @contextlib.contextmanager
     def open(self, model: Engine | Sampler, session: SolverSession) -> Iterator[Sampler]:
         engine = probe.as_engine(model)
-        with contextlib.ExitStack() as stack:
-            workspaces = stack.enter_context(session.workspaces())
+        with session.workspaces() as workspaces:
             config = self.config
             # Skip the test for a Python function as the model: it refuses nothing, and may keep state.
             if self._has_tools or engine.info.engine != "function":
                 config = check_conversation(engine, config, session.cancel)
             context = probe.check_context(engine, session.cancel)
 
-            store = session.store
-            log = stack.enter_context(contextlib.closing(StepLog(store.files.steps, store.has_answer)))
-            agent = Agent(config, self.agent, engine.settings, workspaces, log, context, session.on_episode)
-            yield session.episodes(engine, agent.play)
+            with contextlib.closing(StepLog(session.store.files.steps, session.store.has_answer)) as log:
+                agent = Agent(config, self.agent, engine.settings, workspaces, log, context, session.on_episode)
+                yield session.episodes(engine, agent.play)
 
     @property
     def _has_tools(self) -> bool:
