@@ -26,7 +26,6 @@ from halo_forge.report.view.reader import RunReader, files_of
 from halo_forge.report.view.search import SearchTerm
 from halo_forge.results.companion_files import ResultEvidence, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
-from halo_forge.results.schema import Result
 from halo_forge.store.lines import decode_judged
 from halo_forge.types import JSONObject
 
@@ -139,7 +138,7 @@ class Selection:
         self._update()
         started = time.thread_time()
         compared = self._compare()
-        evidences = evidences_of(compared, lambda result: self._by_path[result.path].evidence())
+        evidences = self._evidences(RunReader.evidence)
 
         def polling() -> JSONObject:
             # Use the faster of the last two calls, because the first call also imports scipy.
@@ -171,15 +170,17 @@ class Selection:
         response: JSONObject = {"results": results, "version": version}
         if version != seen:
             self._update()
-            parts = self._evidences(lambda reader, _: ResultEvidence(unjudged=reader.unjudged()))
+            parts = self._evidences(lambda reader: ResultEvidence(unjudged=reader.unjudged()))
             response["unjudged"] = unjudged_rows(parts)
         return {**response, "pause": _pause_after(time.thread_time() - started)}
 
     def problem(self, shown_id: str) -> JSONObject:
         """The whole texts of one problem, and of each result's samples of it."""
         self._update()
+        prefixes = {reader: prefix for column in self._columns() for prefix, reader in column}
 
-        def texts(reader: RunReader, prefix: str) -> ResultEvidence:
+        def texts(reader: RunReader) -> ResultEvidence:
+            prefix = prefixes[reader]
             return reader.texts(shown_id.removeprefix(prefix)) if shown_id.startswith(prefix) else ResultEvidence()
 
         return problem_content(shown_id, self._evidences(texts))
@@ -209,15 +210,9 @@ class Selection:
             results = compared.results(model).items()
             yield [(joined_id(benchmark, ""), self._by_path[result.path]) for benchmark, result in results]
 
-    def _evidences(self, read: Callable[[RunReader, str], ResultEvidence]) -> list[ResultEvidence]:
-        """What `read` returns for each run and its prefix, joined by model."""
-        prefixes = {reader: prefix for column in self._columns() for prefix, reader in column}
-
-        def evidence(result: Result) -> ResultEvidence:
-            reader = self._by_path[result.path]
-            return read(reader, prefixes[reader])
-
-        return evidences_of(self._compared or self._compare(), evidence)
+    def _evidences(self, read: Callable[[RunReader], ResultEvidence]) -> list[ResultEvidence]:
+        """What `read` returns for each run, joined by model."""
+        return evidences_of(self._compared or self._compare(), lambda result: read(self._by_path[result.path]))
 
 
 def _changed_at(result: Path) -> float:
