@@ -144,16 +144,13 @@ class _Handler(LimitedHandler):
 
     def do_GET(self) -> None:
         response = self.server.respond(self.headers.get_all("Host", []), self.path)
-        headers = {
-            **_HEADERS,
-            "Content-Type": f"{response.content_type}; charset=utf-8",
-            "Content-Length": str(len(response.body)),
-        }
-        if response.location is not None:
-            headers["Location"] = response.location
         self.send_response(response.status)
-        for name, value in headers.items():
+        for name, value in _HEADERS.items():
             self.send_header(name, value)
+        self.send_header("Content-Type", f"{response.content_type}; charset=utf-8")
+        self.send_header("Content-Length", str(len(response.body)))
+        if response.location is not None:
+            self.send_header("Location", response.location)
         self.end_headers()
         self.wfile.write(response.body)
 
