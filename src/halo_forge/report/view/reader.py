@@ -88,8 +88,7 @@ class RunReader:
             self._follow(self._watch)
         elif samples and not self._tries:
             self._read_finished()
-        if self._tries:
-            self._follow_later_tries()
+        self._follow_later_tries()
 
     def _start(self, state: RunState | None) -> None:
         self._state = state
