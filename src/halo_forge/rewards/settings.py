@@ -94,9 +94,8 @@ def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
         )
 
 
-@cache  # so that it warns once
 def _refuse_or_warn(name: str) -> None:
     suggestion = _ALIASES.get(name) or closest(name, sorted(_SETTING_NAMES | _PROBLEM_KEYS), cutoff=_MIN_SIMILARITY)
     if suggestion in _SETTING_NAMES | _PROBLEM_KEYS:
         raise UserError(f"{quote(name)} is not a setting of the reward; did you mean {quote(str(suggestion))}?")
-    _log.warning("%s is not a setting of halo-forge's reward, and is ignored", quote(name))
+    _warn_once("%s is not a setting of halo-forge's reward, and is ignored", quote(name))
