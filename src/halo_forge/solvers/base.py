@@ -70,8 +70,8 @@ class SolverSession:
     workspaces: Callable[[], AbstractContextManager[Workspaces]]
     local_workspaces: Callable[[], LocalWorkspaces]
     on_step: Callable[[Reply], None]
+    on_episode: Callable[[EpisodeProgress], None]
     cancel: threading.Event
-    on_episode: Callable[[EpisodeProgress], None] = lambda progress: None
 
     def episodes(self, engine: Engine, play: Play, stop: threading.Event | None = None) -> Sampler:
         """The source of samples for a solver that plays episodes. If tokens cost money, the prompt cache is watched."""
