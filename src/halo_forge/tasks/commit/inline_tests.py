@@ -13,8 +13,9 @@ from halo_forge.verifiers.joining.braces import VALID_RUST
 
 # #[test], #[tokio::test], #[cfg(test)], #[cfg(all(unix, test))]
 _TEST_ATTRIBUTE = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")
-_ATTRIBUTES = re.compile(r"(?:\s*+#\[(?:[^\[\]]|\[[^\[\]]*+\])*+\])*+")  # any number of #[...]
-_INNER_ATTRIBUTES = re.compile(r"(?:\s*+#!\[[^\]]*+\])*+")  # any number of #![...]
+_INNER_ATTRIBUTES = r"(?:\s*+#!\[[^\]]*+\])*+"  # any number of #![...]
+_OUTER_ATTRIBUTES = r"(?:\s*+#\[(?:[^\[\]]|\[[^\[\]]*+\])*+\])*+"  # any number of #[...]
+_ATTRIBUTES = re.compile(f"{_INNER_ATTRIBUTES}(?P<outer>{_OUTER_ATTRIBUTES})")
 _BRACKET_OR_SEMICOLON = re.compile(r"[{}()\[\];]")
 
 
@@ -57,14 +58,10 @@ def _test_items(code: str) -> Iterator[tuple[int, int]]:
         ends_item = token[0] == ";" or (token[0] == "}" and not code.startswith(";", token.end()))
         if depth != 0 or not ends_item:
             continue
-        start = _end_of(_INNER_ATTRIBUTES, code, start)
-        body = _end_of(_ATTRIBUTES, code, start)
+        attributes = _ATTRIBUTES.match(code, start)
+        assert attributes is not None  # it also matches an empty text
+        start, body = attributes.span("outer")
         is_macro = "macro_use" in code[start:body] or code[body : token.end()].lstrip().startswith("macro_rules")
         if _TEST_ATTRIBUTE.search(code, start, body) and not is_macro:
             yield start, token.end()
         start = token.end()
-
-
-def _end_of(pattern: re.Pattern[str], code: str, start: int) -> int:
-    match = pattern.match(code, start)
-    return start if match is None else match.end()
