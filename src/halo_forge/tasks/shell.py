@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 from halo_forge.errors import JudgeError, SandboxError, Shortage, ToolchainError
-from halo_forge.sandbox.environment import MEBIBYTE, PATH
+from halo_forge.sandbox.environment import MEBIBYTE, PATH, judge_errors
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Task
 from halo_forge.tasks.registry import Tasks, kind_of
@@ -47,7 +47,7 @@ class AgentShell:
             self.workspace.close()  # the episode gets no verdict, and other episodes may need its space now
             raise
         if run.killed_by is None:
-            return CommandResult(run.stdout, run.exit_code if run.signal is None else 128 + run.signal)
+            return CommandResult(run.stdout, run.exit_code)
         why = {
             KilledBy.CPU: f"used more than {self.cpu_s:g} s of CPU time",
             KilledBy.WALL: f"did not end within {wall_s:g} s",
@@ -61,10 +61,8 @@ class AgentShell:
     def answer(self, submitted: str | None = None) -> Answer:
         """The patch that the agent has `submitted`, or else the changes in its workspace."""
         if submitted is None:
-            try:
+            with judge_errors("the workspace can't be read"):  # halo-forge itself may be out of open files
                 return self.task.answer(self.problem, self.workspace)
-            except OSError as error:  # halo-forge itself may be out of open files
-                raise JudgeError(f"the workspace can't be read: {error.strerror}") from error
         if self.problem.is_tree:
             return Answer(submitted, SampleForm.PATCH)
         # A single-file problem is judged by its file, so a submitted patch only signals that the agent has finished.
