@@ -30,7 +30,6 @@ from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
 from halo_forge.verifiers.registry import all_tools
 
-_UNKNOWN_ORIGIN = CommitOrigin(python=None, folders=[], installed={}, own_names={}, setup="", setup_files={})
 _MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")  # C, Cython, Rust, Fortran, CUDA
 
 
@@ -80,7 +79,7 @@ class CommitEnvironments:
 
     def _build(self, project: Project, dependencies: Sequence[Dependency]) -> CommandEnvironment:
         commit = commit_of(project)
-        origin = commit_origin(commit.origin) or _UNKNOWN_ORIGIN
+        origin = commit_origin(commit.origin) or CommitOrigin()
         python = self._python(origin)
         packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
         mounted_directories = [*all_tools().directories, *(dependency.directory for dependency in dependencies)]
@@ -131,7 +130,7 @@ def _variable_values(commit: Commit) -> dict[str, str]:
 
 def setup_project(commit: Commit) -> Project | None:
     """A project whose ``setup`` compiles the dependencies of a commit's repository; ``None`` if there are none."""
-    command, files = (commit_origin(commit.origin) or _UNKNOWN_ORIGIN).setup_for(commit.ecosystems)
+    command, files = (commit_origin(commit.origin) or CommitOrigin()).setup_for(commit.ecosystems)
     if not command:
         return None
     setup = Dependencies(setup=command, setup_files=tuple(files))

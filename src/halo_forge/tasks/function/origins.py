@@ -44,12 +44,12 @@ class CommitOrigin:
         setup, setup_files: the command and files as version 1.0 stored them, once for all tasks. Used as a fallback.
     """
 
-    python: str | None
-    folders: list[str]
-    installed: dict[str, list[str]]
-    own_names: dict[str, list[str]]
-    setup: str
-    setup_files: dict[str, str]
+    python: str | None = None
+    folders: list[str] = field(default_factory=list)
+    installed: dict[str, list[str]] = field(default_factory=dict)
+    own_names: dict[str, list[str]] = field(default_factory=dict)
+    setup: str = ""
+    setup_files: dict[str, str] = field(default_factory=dict)
     setups: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
 
     def setup_for(self, ecosystems: Iterable[str]) -> tuple[str, dict[str, str]]:
@@ -70,8 +70,8 @@ def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
 
 def remember_commits(key: str, origin: CommitOrigin) -> None:
     """Like `remember`, for the tasks whose `Commit.origin` is `key`."""
-    previous_origin = commit_origin(key)
-    folders = dict.fromkeys([*origin.folders, *(previous_origin.folders if previous_origin else ())])
+    previous_origin = commit_origin(key) or CommitOrigin()
+    folders = dict.fromkeys([*origin.folders, *previous_origin.folders])
     _store(("commits", key), replace(origin, folders=list(folders)))
 
 

@@ -144,8 +144,7 @@ def _store_dependencies(request: SetRequest, key: str, runners: RecognisedRunner
     Returns the options whose stored value this has changed.
     """
     # Extend the stored record: another set of this repository may use a test runner that this set does not.
-    empty = CommitOrigin(python=None, folders=[], installed={}, own_names={}, setup="", setup_files={})
-    origin = commit_origin(key) or empty
+    origin = commit_origin(key) or CommitOrigin()
     for runner in (suites.runner for suites in runners.usable):
         setup: list[str] = []
         setup_files: dict[str, str] = {}
