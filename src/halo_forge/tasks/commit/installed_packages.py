@@ -92,7 +92,7 @@ class CommitEnvironments:
             to_hide += installed_files(python.directories, repository, project.tree, compiled=hide_compiled)
         project_copies = ProjectCopies(python, project.tree, commit.roots, map(Path, origin.folders))
         changed_modules = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
-        mounts = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)
+        visible, hidden = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)
 
         environment = with_tools(python, dependencies)
         env = {**environment.env, "CI": "true"}  # otherwise a runner writes missing snapshots and passes
@@ -102,7 +102,6 @@ class CommitEnvironments:
         variables = _variable_values(commit)
         secrets = find_secrets(variables, project.tree.files.values())
         env |= {name: value for name, value in variables.items() if name not in secrets}
-        visible, hidden = mounts
         return replace(environment, read_only=visible, hidden=hidden, env=env, linking=linking, secrets=secrets)
 
     def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> Packages:
@@ -121,7 +120,7 @@ class CommitEnvironments:
 
 
 def _variable_values(commit: Commit) -> dict[str, str]:
-    stored_values = commit_variables(commit.origin) if commit.variables else {}
+    stored_values = commit_variables(commit.origin)
     if missing := [name for name in commit.variables if name not in stored_values]:
         advice = "repeat its data from-repo command on this machine"
         raise JudgeError(f"the tests need the variable {quote(missing[0])}, whose value is not in the set; {advice}")

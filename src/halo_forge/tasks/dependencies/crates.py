@@ -31,7 +31,7 @@ _MAX_NAMED = 3  # the most crates to list in a dependency's name or in a message
 _COMPATIBLE_VERSIONS_ENV = {"CARGO_RESOLVER_INCOMPATIBLE_RUST_VERSIONS": "fallback"}
 
 
-def crates_of(manifest: str, lock_file: str | None = None) -> list[Dependency]:
+def crates_of(manifest: str, lock_file: str | None) -> list[Dependency]:
     """A list with one `Dependency` for all crates of a ``Cargo.toml``, or an empty list if it needs none.
 
     The versions are those of the lock file, if there is one.

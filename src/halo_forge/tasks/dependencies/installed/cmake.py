@@ -17,7 +17,7 @@ from halo_forge.types.project import Tree
 
 _PROJECT_NAME = re.compile(rb"^\s*project\s*\(\s*\"?(?:lib)?([\w-]{3,})", re.I | re.M)  # "foo" in project(libfoo ...)
 _HEADER = re.compile(r"(?:^|/)include/([^/]+)|(?:^|/)([^/]+\.h(?:pp)?)$")  # "foo" in include/foo/a.h, or "foo.hpp"
-_CACHE_ENTRY = re.compile(r"^([\w.-]+):(\w+)=(.*)$", re.M)  # NAME:TYPE=value
+_CACHE_ENTRY = re.compile(r"^([\w.-]+):\w+=(.*)$", re.M)  # NAME:TYPE=value
 _SYSTEM_INCLUDE_DIRECTORIES = (Path("/usr/include"), Path("/usr/local/include"))
 
 
@@ -26,7 +26,7 @@ def configured_build(repository: Path) -> tuple[Path, dict[str, str]] | None:
     caches = glob_in([repository], [f"{'*/' * levels}CMakeCache.txt" for levels in range(4)])
     for cache in sorted(filter(Path.is_file, caches), key=lambda file: file.stat().st_mtime, reverse=True):
         with suppress(OSError, KeyError):
-            values = {name: value for name, _, value in _CACHE_ENTRY.findall(cache.read_text(errors="replace"))}
+            values = dict(_CACHE_ENTRY.findall(cache.read_text(errors="replace")))
             if Path(os.path.realpath(values["CMAKE_HOME_DIRECTORY"])) == repository:
                 return cache.parent, values
     return None
