@@ -30,7 +30,6 @@ from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
 from halo_forge.verifiers.registry import all_tools
 
-_UNKNOWN_ORIGIN = CommitOrigin(python=None, folders=[], installed={}, own_names={}, setup="", setup_files={})
 _MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")  # C, Cython, Rust, Fortran, CUDA
 
 
@@ -80,7 +79,7 @@ class CommitEnvironments:
 
     def _build(self, project: Project, dependencies: Sequence[Dependency]) -> CommandEnvironment:
         commit = commit_of(project)
-        origin = commit_origin(commit.origin) or _UNKNOWN_ORIGIN
+        origin = commit_origin(commit.origin) or CommitOrigin()
         python = self._python(origin)
         packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
         mounted_directories = [*all_tools().directories, *(dependency.directory for dependency in dependencies)]
@@ -93,7 +92,7 @@ class CommitEnvironments:
             to_hide += installed_files(python.directories, repository, project.tree, compiled=hide_compiled)
         project_copies = ProjectCopies(python, project.tree, commit.roots, map(Path, origin.folders))
         changed_modules = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
-        mounts = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)
+        visible, hidden = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)
 
         environment = with_tools(python, dependencies)
         env = {**environment.env, "CI": "true"}  # otherwise a runner writes missing snapshots and passes
@@ -103,7 +102,6 @@ class CommitEnvironments:
         variables = _variable_values(commit)
         secrets = find_secrets(variables, project.tree.files.values())
         env |= {name: value for name, value in variables.items() if name not in secrets}
-        visible, hidden = mounts
         return replace(environment, read_only=visible, hidden=hidden, env=env, linking=linking, secrets=secrets)
 
     def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> Packages:
@@ -122,7 +120,7 @@ class CommitEnvironments:
 
 
 def _variable_values(commit: Commit) -> dict[str, str]:
-    stored_values = commit_variables(commit.origin) if commit.variables else {}
+    stored_values = commit_variables(commit.origin)
     if missing := [name for name in commit.variables if name not in stored_values]:
         advice = "repeat its data from-repo command on this machine"
         raise JudgeError(f"the tests need the variable {quote(missing[0])}, whose value is not in the set; {advice}")
@@ -131,7 +129,7 @@ def _variable_values(commit: Commit) -> dict[str, str]:
 
 def setup_project(commit: Commit) -> Project | None:
     """A project whose ``setup`` compiles the dependencies of a commit's repository; ``None`` if there are none."""
-    command, files = (commit_origin(commit.origin) or _UNKNOWN_ORIGIN).setup_for(commit.ecosystems)
+    command, files = (commit_origin(commit.origin) or CommitOrigin()).setup_for(commit.ecosystems)
     if not command:
         return None
     setup = Dependencies(setup=command, setup_files=tuple(files))
