@@ -58,7 +58,7 @@ class Display:
         self._last_event: Counted | Waiting | Progress | None = None  # of the step in progress
         self._last_line_time = 0.0
         self._waiting_since = 0.0
-        self._clock_stop: threading.Event | None = None  # stops the thread that shows the waiting time
+        self._clock_stop = threading.Event()  # stops the thread that shows the waiting time
 
     def __enter__(self) -> Display:
         return self
@@ -94,7 +94,7 @@ class Display:
         self._console.print(Text(wrapped(text, self._console), style), soft_wrap=True)
 
     def _start_clock(self, event: Waiting) -> None:
-        self._stop_clock()
+        self._clock_stop.set()
         self._waiting_since, self._clock_stop = time.monotonic(), threading.Event()
         threading.Thread(target=self._run_clock, args=(event, self._clock_stop), daemon=True).start()
 
@@ -110,10 +110,6 @@ class Display:
                 elif time.monotonic() - self._waiting_since >= line_at_s:
                     line_at_s += _WAITING_LINE_EVERY_S
                     self._console.print(self._render_wait(event), soft_wrap=True)
-
-    def _stop_clock(self) -> None:
-        if self._clock_stop is not None:
-            self._clock_stop.set()
 
     def _write_line(self, event: Counted | Waiting | Progress) -> None:
         now = time.monotonic()
@@ -169,7 +165,7 @@ class Display:
         return self._download_bar.get_renderable()
 
     def _end_live_view(self) -> None:
-        self._stop_clock()
+        self._clock_stop.set()
         if self._live is not None:
             self._live.stop()
         self._live = self._download_bar = self._last_event = None
