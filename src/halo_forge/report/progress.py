@@ -177,11 +177,9 @@ def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
     view.add_column(no_wrap=True, min_width=_LABEL_WIDTH)
     view.add_column(no_wrap=True, overflow="ellipsis")
     text_width = width - _LABEL_WIDTH - _COLUMN_GAP
-    done = {"judged": progress.judged}
     if progress.generated is not None:
-        done = {"generated": progress.generated, **done}
-    for label, number in done.items():
-        view.add_row(label, _bar(number, progress.total, text_width))
+        view.add_row("generated", _bar(progress.generated, progress.total, text_width))
+    view.add_row("judged", _bar(progress.judged, progress.total, text_width))
     for label, parts in _status_rows(progress):
         view.add_row(label, _wrapped(parts, text_width))
     if progress.playing:
