@@ -37,33 +37,34 @@ def format_amount(resource: Resource, amount: float) -> str:
     return f"{value:.0f} {unit}" if value >= 100 else f"{format_significant(value)} {unit}"
 
 
-def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
+def _shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
     """The score-versus-resource data to show: all of it, or nothing if the models use the same resources."""
     trade_offs = compared.trade_offs
     return trade_offs if any(trade_off.amounts_differ for trade_off in trade_offs) else ()
 
 
 def resource_table(compared: Comparison | Leaderboard) -> Table:
-    """A row for each model and a column for each of `shown_trade_offs`."""
-    trade_offs, title = shown_trade_offs(compared), score_title(compared)
+    """A row for each model and a column for each of `_shown_trade_offs`."""
+    trade_offs, title = _shown_trade_offs(compared), score_title(compared)
     scores = {name: point.score for trade_off in trade_offs for name, point in trade_off.points.items()}
     return [
-        {"model": Cell(name), title: Cell(format_percent(scores[name])), **resource_cells(trade_offs, name)}
-        for name in model_names(compared)
+        {"model": Cell(name), title: Cell(format_percent(scores[name])), **cells}
+        for name, cells in resource_cells(compared).items()
         if name in scores
     ]
 
 
-def resource_cells(trade_offs: Sequence[TradeOff], name: str) -> dict[str, Cell]:
-    """The table cells with the resource use of the model `name`, by column title."""
-    cells = {}
-    for trade_off in trade_offs:
-        cell = Cell(UNKNOWN)
-        if (point := trade_off.points.get(name)) is not None:
-            mark = "* " if point.unbeaten and differs_clearly(trade_off) else ""
-            cell = Cell(mark + format_amount(trade_off.resource, point.amount))
-        cells[trade_off.resource.title] = cell
-    return cells
+def resource_cells(compared: Comparison | Leaderboard) -> dict[str, dict[str, Cell]]:
+    """The table cells with each model's resource use, by its name and then by column title."""
+    rows: dict[str, dict[str, Cell]] = {name: {} for name in model_names(compared)}
+    for trade_off in _shown_trade_offs(compared):
+        for name, cells in rows.items():
+            cell = Cell(UNKNOWN)
+            if (point := trade_off.points.get(name)) is not None:
+                mark = "* " if point.unbeaten and differs_clearly(trade_off) else ""
+                cell = Cell(mark + format_amount(trade_off.resource, point.amount))
+            cells[trade_off.resource.title] = cell
+    return rows
 
 
 def resource_legend(compared: Comparison | Leaderboard) -> list[str]:

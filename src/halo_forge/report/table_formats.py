@@ -10,13 +10,7 @@ from halo_forge.report.comparison_text import Table, against_baseline, compariso
 from halo_forge.report.escaping import for_latex, for_markdown, printable
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
-from halo_forge.report.resource_text import (
-    model_names,
-    resource_cells,
-    resource_legend,
-    resource_table,
-    shown_trade_offs,
-)
+from halo_forge.report.resource_text import resource_cells, resource_legend, resource_table
 
 _GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome.UNDECIDED: "❔"}
 _LATEX_MARKS = str.maketrans({"★": r"$\star$", "≈": r"$\approx$"})
@@ -47,8 +41,7 @@ def to_latex(compared: Comparison | Leaderboard) -> str:
         f"% {printable(line)}"
         for line in (*gate, *sentences, *resource_legend(compared), *_warnings_and_notes(compared))
     ]
-    trade_offs = shown_trade_offs(compared)
-    first = [row | resource_cells(trade_offs, name) for row, name in zip(first, model_names(compared), strict=True)]
+    first = [scores | resources for scores, resources in zip(first, resource_cells(compared).values(), strict=True)]
     return "\n".join([*comments, *(line for table in (first, *further) for line in _latex_table(table))]) + "\n"
 
 
