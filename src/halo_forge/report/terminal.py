@@ -86,9 +86,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     return Group(*parts)
 
 
-def next_steps(
-    result: Result, result_file: str, program: str, rerun: RerunCommand, *, has_page: bool
-) -> Iterator[tuple[str, str]]:
+def next_steps(result: Result, program: str, rerun: RerunCommand, *, has_page: bool) -> Iterator[tuple[str, str]]:
     """Suggestions for the reader, most useful first: a description, and the command for it.
 
     Args:
@@ -102,12 +100,12 @@ def next_steps(
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
         if tokens.thinking_cut and not has_completion_prompts(result.run):  # a budget needs chat prompts
             new_budget = advised_budget(limit + (budget or 0))
-            output = _sibling_result(result_file, f"think-{new_budget}")
+            output = _sibling_result(result, f"think-{new_budget}")
             options = {"--think-budget": str(new_budget), "--output": output}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", rerun(options)
         cut_samples = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind == "cut_off")
         if cut_samples > _CUT_THRESHOLD * judged:
-            options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
+            options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result, f"tokens-{2 * limit}")}
             yield "let it write more", rerun(options)
     if result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
@@ -115,7 +113,7 @@ def next_steps(
         description = f"continue {at_limit} that reached the step limit; the others are kept"
         yield description, rerun({"--max-steps": str(doubled_steps)})
     if result.samples.passed < judged and not has_page:
-        command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
+        command = f"{program} benchmark report {shlex.quote(result.path)} --html report.html"
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
@@ -126,8 +124,8 @@ def next_steps(
         yield "a real benchmark; your own --model is a .gguf file, a directory, a hub id or a server's URL", command
 
 
-def _sibling_result(result_file: str, what: str) -> str:
-    return f"{result_file.removesuffix('.json')}-{what}.json"
+def _sibling_result(result: Result, what: str) -> str:
+    return f"{result.path.removesuffix('.json')}-{what}.json"
 
 
 def _headline(result: Result) -> Text:

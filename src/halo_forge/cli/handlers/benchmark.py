@@ -74,5 +74,5 @@ def _print_result(result: Result, *, as_json: bool, has_page: bool, has_own_ks: 
         console.print(f"tries    {tries}/", soft_wrap=True)
     if result.swe_bench is not None:
         console.print(f"official {official_folder(Path(result.path)) / PREDICTIONS} and {REPORT}", soft_wrap=True)
-    for description, command in next_steps(result, result.path, program(), changed_command, has_page=has_page):
+    for description, command in next_steps(result, program(), changed_command, has_page=has_page):
         suggest(console, description, command)
