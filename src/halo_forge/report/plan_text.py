@@ -43,12 +43,11 @@ def brief_lines(plan: DryRun) -> list[str]:
         lines.append(f"plan: {format_episodes(episodes)}")
     if plan.typical is not None:
         lines.append(f"plan: typically {_typical_usage_text(plan.typical)}")
-    if plan.precision:
+    if plan.precision and (others or is_verbose()):
         smallest = min(plan.precision, key=lambda precision: precision.problems)
         where = f" on {smallest.benchmark}" if len(plan.precision) > 1 else ""
         detects = f"; can detect {_difference(smallest)}" if others else ""  # a single run compares nothing
-        if others or is_verbose():
-            lines.append(f"plan: interval{where} {_interval(smallest)}{detects}")
+        lines.append(f"plan: interval{where} {_interval(smallest)}{detects}")
     return lines
 
 
