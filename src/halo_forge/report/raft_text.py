@@ -1,7 +1,4 @@
-"""Describes a RAFT training run in sentences and tables, for the terminal and the HTML page.
-
-The "sham" is a control model that is trained on random samples instead of passing ones.
-"""
+"""Describes a RAFT run (see `halo_forge.results.raft_run`) in sentences and tables, for the terminal and HTML."""
 
 from __future__ import annotations
 
