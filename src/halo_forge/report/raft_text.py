@@ -124,21 +124,19 @@ def all_differences(run: RaftRun) -> dict[str, list[PairedDifference]]:
     return {pair: [*further, *run.differences.get(pair, ())] for pair, further in by_pair.items()}
 
 
-def _amount(difference: PairedDifference) -> str:
+def _amount(difference: PairedDifference, remark: str = "") -> str:
     low, high = difference.low, difference.high
     bounds = "no interval" if low is None or high is None else format_bounds(low, high)
-    return f"{format_points(difference.value)} points ({bounds})"
+    return f"{format_points(difference.value)} points ({bounds}{remark})"
 
 
 def difference_in_words(difference: PairedDifference) -> str:
     """A difference as text, such as ``pass@1 +12.3 points (+4.1 to +20.5): better``."""
     low, high, verdict = difference.low, difference.high, difference.verdict
-    bounds = "no interval"
-    if low is not None and high is not None:
-        bounds = format_bounds(low, high)
-        if verdict == UNDECIDED and (low > 0 or high < 0):  # only earlier releases stored this combination
-            bounds += f", but p = {format_p(difference.p_value)}"
-    return f"{measure_label(difference.measure)} {format_points(difference.value)} points ({bounds}): {verdict}"
+    remark = ""
+    if verdict == UNDECIDED and low is not None and high is not None and (low > 0 or high < 0):
+        remark = f", but p = {format_p(difference.p_value)}"  # only earlier releases stored this combination
+    return f"{measure_label(difference.measure)} {_amount(difference, remark)}: {verdict}"
 
 
 def sentences(run: RaftRun) -> Iterator[str]:
