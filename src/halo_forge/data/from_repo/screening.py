@@ -14,9 +14,8 @@ from pydantic import BaseModel
 from halo_forge._util.text import without_spaces
 from halo_forge.tasks.function.jobs import Checkout
 from halo_forge.tasks.function.verifier import FunctionTestRun, project_and_function, run_tests
-from halo_forge.types import LimitOverrides, Problem, Sample, Verdict
+from halo_forge.types import LimitOverrides, Problem
 from halo_forge.types.project import PLACEHOLDER, Project
-from halo_forge.verifiers.base import VerdictBuilder
 
 _SCREENING_CPU_S = 30.0
 _TIME_FACTOR, _TIME_STEP_S = 5, 10  # time limit = factor * the original's time, rounded up to a multiple of the step
@@ -92,18 +91,18 @@ class Screening:
         passed = tuple(test for test in project.expected_tests if test not in failures)
         if passed and failures:  # the failing tests may depend on tests that were not chosen, so drop them
             trial = self._test_original(replace(trial.problem, project=replace(project, expected_tests=passed)))
-        if not (verdict := _verdict(trial)).passed:
+        if not (verdict := trial.verdict()).passed:
             return LeftOut(id=problem.id, reason=Reason.ORIGINAL_FAILS, detail=verdict.detail)
         limit_s = _TIME_STEP_S * max(1, math.ceil(_TIME_FACTOR * trial.cpu_s / _TIME_STEP_S))
         problem = replace(trial.problem, limits=LimitOverrides(limit_s), stop_at_first_failure=True)
         # Run the original again, now with the final settings.
-        if not (verdict := _verdict(run_tests(self._checkout, problem, function.original))).passed:
+        if not (verdict := run_tests(self._checkout, problem, function.original).verdict()).passed:
             return LeftOut(id=problem.id, reason=Reason.FLAKY, detail=verdict.detail)
         wrong_answers = {"the blank": f"    {PLACEHOLDER}", "return None": "    return None"}
         if not problem.in_process:  # in a shared process, this answer would fool any test
             wrong_answers["return any object"] = _ALWAYS_EQUAL_ANSWER
         for name, code in wrong_answers.items():
-            if _verdict(run_tests(self._checkout, problem, code)).passed:
+            if run_tests(self._checkout, problem, code).verdict().passed:
                 return LeftOut(id=problem.id, reason=Reason.WEAK_TESTS, detail=name)
         return problem
 
@@ -111,7 +110,7 @@ class Screening:
         """Test the original function in a process separate from its tests; if that fails, in the same process."""
         code = project_and_function(problem)[1].original
         trial = run_tests(self._checkout, replace(problem, in_process=False, stop_at_first_failure=True), code)
-        if _verdict(trial).passed:
+        if trial.verdict().passed:
             return trial
         return run_tests(self._checkout, replace(problem, in_process=True, stop_at_first_failure=False), code)
 
@@ -121,7 +120,3 @@ class Screening:
         overlaid = {path: without_spaces(text.encode()) for path, text in project.files.items()}
         files = self._files_without_spaces | overlaid
         return next((path for path, text in files.items() if len(code) >= _MIN_BODY_CHARS and code in text), None)
-
-
-def _verdict(trial: FunctionTestRun) -> Verdict:
-    return trial.verdict(VerdictBuilder(Sample(trial.problem.id, 0, "")))

@@ -68,7 +68,7 @@ class FunctionVerifier:
         # An answer that passes only in-process gets no verdict, because there it could have forged the result.
         if verdict.outcome in _MAY_NEED_ONE_PROCESS and (reason := test_run.why_one_process_may_help()):
             in_process_problem = replace(problem, in_process=True, stop_at_first_failure=True)
-            if run_tests(checkout, in_process_problem, code).verdict(builder).passed:
+            if run_tests(checkout, in_process_problem, code).verdict().passed:
                 advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
                 raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
         return verdict
@@ -99,7 +99,7 @@ class FunctionVerifier:
         with self._locks[problem.hash]:
             if problem.hash not in self._original_verdicts:
                 test_run = run_tests(checkout, problem, project_and_function(problem)[1].original)
-                self._original_verdicts[problem.hash] = test_run.verdict(VerdictBuilder(Sample(problem.id, 0, "")))
+                self._original_verdicts[problem.hash] = test_run.verdict()
         if not (verdict := self._original_verdicts[problem.hash]).passed:
             raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
 
@@ -179,12 +179,12 @@ class FunctionTestRun:
         shared_state = _SHARED_STATE.search(str(self.tests_report.value("source")))
         return None if shared_state is None else f"use {shared_state[0]}"
 
-    def verdict(self, builder: VerdictBuilder) -> Verdict:
+    def verdict(self, builder: VerdictBuilder | None = None) -> Verdict:
         """The verdict on this run. It does not check that the original function passes the tests.
 
-        Raises:
-            JudgeError: the answer could not be put into its file.
+        Only a model's sample needs a `builder`. Raises `JudgeError` if the answer could not be put into its file.
         """
+        builder = builder or VerdictBuilder(Sample(self.problem.id, 0, ""))
         if not self.answer_report.value("parsed"):
             return self._verdict_if_not_parsed(builder)
         failures, total = self.failures(), len(project_and_function(self.problem)[0].expected_tests)
