@@ -2,20 +2,31 @@
 
 from __future__ import annotations
 
-from pathlib import PurePosixPath
+import threading
+from collections import defaultdict
+from dataclasses import replace
+from pathlib import Path, PurePosixPath
 
 from halo_forge.answers.extract import Refusal
+from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, Normalise, TaskContext
-from halo_forge.tasks.function.jobs import with_visible_files
-from halo_forge.tasks.function.verifier import FunctionVerifier, answer_code, project_and_function
+from halo_forge.tasks.function.jobs import Checkout, with_visible_files
+from halo_forge.tasks.function.origins import environment_of, origin_of
+from halo_forge.tasks.function.verifier import answer_code, project_and_function, run_tests
 from halo_forge.tasks.patches import collect_patch
+from halo_forge.tasks.project.applying import apply_patch
 from halo_forge.tasks.project.task import patch_rules, unchanged_answer, visible_files
 from halo_forge.tasks.project.verifier import project_limits
 from halo_forge.tasks.workspaces import CommandEnvironment, open_tree
-from halo_forge.types import Answer, Problem, Sample, Verdict
+from halo_forge.types import Answer, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import PLACEHOLDER
+from halo_forge.verifiers.base import VerdictBuilder, shorten
+from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
+
+_MAY_NEED_ONE_PROCESS = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
 
 
 def describe(problem: Problem) -> str:
@@ -32,14 +43,23 @@ class FunctionTask:
 
     def __init__(self, context: TaskContext) -> None:
         self._context = context.judge
-        self._verifier = FunctionVerifier(context.judge)
+        self._locks = defaultdict[object, threading.Lock](threading.Lock)
+        self._checkouts: dict[object, Checkout] = {}
+        self._original_verdicts: dict[str, Verdict] = {}
 
     def check(self, problem: Problem) -> None:
-        self._verifier.check_original(problem)
+        """Raise `JudgeError` if the original function does not pass its tests here."""
+        checkout = self._checkout(problem)
+        with self._locks[problem.hash]:
+            if problem.hash not in self._original_verdicts:
+                test_run = run_tests(checkout, problem, project_and_function(problem)[1].original)
+                self._original_verdicts[problem.hash] = test_run.verdict()
+        if not (verdict := self._original_verdicts[problem.hash]).passed:
+            raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
 
     def open(self, problem: Problem, path: str) -> Workspace:
         project, _ = project_and_function(problem)
-        checkout = self._verifier.checkout(problem)
+        checkout = self._checkout(problem)
         mounts = checkout.originals.mounts(project.editable)
         env = {
             **checkout.python.env,
@@ -55,7 +75,44 @@ class FunctionTask:
         return collect_patch(self._context, workspace, patch_rules(with_visible_files(project)))
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        return self._verifier.verify(problem, sample)
+        """Put the answer's function into the project, run the problem's tests, and return the verdict."""
+        builder, is_patch = VerdictBuilder(sample), sample.form is SampleForm.PATCH
+        code = self._patched_file(problem, sample) if is_patch else answer_code(problem, sample)
+        if isinstance(code, Refusal):
+            return builder.build(code.outcome, compiled=False, detail=code.detail, errors=code.detail)
+        checkout = self._checkout(problem)
+        test_run = run_tests(checkout, problem, code)
+        verdict = test_run.verdict(builder)
+        if verdict.passed or not verdict.compiled:
+            return verdict
+        self.check(problem)  # a failure counts against the model only if the original function passes here
+        # An answer that passes only in-process gets no verdict, because there it could have forged the result.
+        if verdict.outcome in _MAY_NEED_ONE_PROCESS and (reason := test_run.why_one_process_may_help()):
+            in_process_problem = replace(problem, in_process=True, stop_at_first_failure=True)
+            if run_tests(checkout, in_process_problem, code).verdict().passed:
+                advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
+                raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
+        return verdict
+
+    def _patched_file(self, problem: Problem, sample: Sample) -> str | Refusal:
+        project = with_visible_files(project_and_function(problem)[0])
+        patched = apply_patch(self._context, project, sample.text)
+        return patched if isinstance(patched, Refusal) else patched.files[project.editable[0]]
+
+    def _checkout(self, problem: Problem) -> Checkout:
+        """The project of a problem with its Python environment. Raises `JudgeError` if that can't be used."""
+        project, function = project_and_function(problem)
+        key = (project.tree.digest, function.roots)
+        with self._locks[key]:
+            if key not in self._checkouts:
+                origin = origin_of(project.tree)
+                folders = [] if origin is None else map(Path, origin.folders)
+                try:
+                    python = self._context.python or find_interpreter(str(environment_of([problem])))
+                    self._checkouts[key] = Checkout(self._context, python, project.tree, function.roots, folders)
+                except ToolchainError as error:
+                    raise JudgeError(str(error)) from error
+        return self._checkouts[key]
 
 
 def _normalised(problem: Problem, sample: Sample, normalise: Normalise) -> str | None:

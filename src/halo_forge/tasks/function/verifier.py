@@ -1,31 +1,23 @@
-"""Judges an answer that writes one function of a Python project. It passes if all tests of the problem pass.
+"""Runs a problem's tests on one function of a Python project. The function passes if all of them pass.
 
-The tests and the answer run in two sandboxes, unless the problem sets `Problem.in_process`. A failure counts against
-the model only if the original function passes on this machine.
+The tests and the answer run in two sandboxes, unless the problem sets `Problem.in_process`.
 """
 
 from __future__ import annotations
 
 import re
-import threading
-from collections import defaultdict
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import MAX_CHARACTERS, Refusal, extract_program, strip_reasoning
-from halo_forge.errors import JudgeError, ToolchainError, pluralise
+from halo_forge.errors import JudgeError, pluralise
 from halo_forge.sandbox.base import ResourceLimits
-from halo_forge.tasks.function.jobs import Checkout, JobReport, with_visible_files, without_tests
-from halo_forge.tasks.function.origins import environment_of, origin_of
-from halo_forge.tasks.project.applying import apply_patch
+from halo_forge.tasks.function.jobs import Checkout, JobReport, without_tests
 from halo_forge.types import Execution, JSONObject, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import MaskedFunction, Project
-from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.base import VerdictBuilder, failure, shorten
 from halo_forge.verifiers.forgery import describe_python_forgery
-from halo_forge.verifiers.python.interpreter import find_interpreter
-from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.verifiers.special_judge.interaction import interact
 
@@ -41,67 +33,6 @@ _SHARED_STATE = re.compile(
     r"|freez\w+|time_machine|tmp_?path|tmpdir|tempfile)\b"
     r"|\b(?:environ\[[^\]]*\]|sys\.(?:std\w+|argv)|builtins\.\w+)(?= *=[^=])"
 )
-_MAY_NEED_ONE_PROCESS = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
-
-
-class FunctionVerifier:
-    """Judges problems that ask for one function of a project (`MaskedFunction`). Safe to use from several threads."""
-
-    def __init__(self, context: JudgeContext) -> None:
-        self._context = context
-        self._locks = defaultdict[object, threading.Lock](threading.Lock)
-        self._checkouts: dict[object, Checkout] = {}
-        self._original_verdicts: dict[str, Verdict] = {}
-
-    def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        """Put the answer's function into the project, run the problem's tests, and return the verdict."""
-        builder, is_patch = VerdictBuilder(sample), sample.form is SampleForm.PATCH
-        code = self._patched_file(problem, sample) if is_patch else answer_code(problem, sample)
-        if isinstance(code, Refusal):
-            return builder.build(code.outcome, compiled=False, detail=code.detail, errors=code.detail)
-        checkout = self.checkout(problem)
-        test_run = run_tests(checkout, problem, code)
-        verdict = test_run.verdict(builder)
-        if verdict.passed or not verdict.compiled:
-            return verdict
-        self.check_original(problem)
-        # An answer that passes only in-process gets no verdict, because there it could have forged the result.
-        if verdict.outcome in _MAY_NEED_ONE_PROCESS and (reason := test_run.why_one_process_may_help()):
-            in_process_problem = replace(problem, in_process=True, stop_at_first_failure=True)
-            if run_tests(checkout, in_process_problem, code).verdict().passed:
-                advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
-                raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
-        return verdict
-
-    def _patched_file(self, problem: Problem, sample: Sample) -> str | Refusal:
-        project = with_visible_files(project_and_function(problem)[0])
-        patched = apply_patch(self._context, project, sample.text)
-        return patched if isinstance(patched, Refusal) else patched.files[project.editable[0]]
-
-    def checkout(self, problem: Problem) -> Checkout:
-        """The project of a problem with its Python environment. Raises `JudgeError` if that can't be used."""
-        project, function = project_and_function(problem)
-        key = (project.tree.digest, function.roots)
-        with self._locks[key]:
-            if key not in self._checkouts:
-                origin = origin_of(project.tree)
-                folders = [] if origin is None else map(Path, origin.folders)
-                try:
-                    python = self._context.python or find_interpreter(str(environment_of([problem])))
-                    self._checkouts[key] = Checkout(self._context, python, project.tree, function.roots, folders)
-                except ToolchainError as error:
-                    raise JudgeError(str(error)) from error
-        return self._checkouts[key]
-
-    def check_original(self, problem: Problem) -> None:
-        """Raise `JudgeError` if the original function does not pass its tests here."""
-        checkout = self.checkout(problem)
-        with self._locks[problem.hash]:
-            if problem.hash not in self._original_verdicts:
-                test_run = run_tests(checkout, problem, project_and_function(problem)[1].original)
-                self._original_verdicts[problem.hash] = test_run.verdict()
-        if not (verdict := self._original_verdicts[problem.hash]).passed:
-            raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
 
 
 def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
