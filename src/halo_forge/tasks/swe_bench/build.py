@@ -14,11 +14,12 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Coroutine, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
+import msgspec
 import rattler
 from rattler.exceptions import SolverError
 
@@ -148,10 +149,8 @@ def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> 
     return [*_install_with_pip(environment, pins[:half]), *_install_with_pip(environment, pins[half:])]
 
 
-def _build_environment(request: Mapping[str, Any], directory: Path) -> list[str]:
-    """Build the environment for `request`, which is `Pins` as JSON. Returns the packages that were left out."""
-    pin_tuples = {key: tuple(map(tuple, value)) for key, value in request.items() if isinstance(value, list)}
-    environment = InstanceEnvironment(Pins(**{**request, **pin_tuples}))
+def _build_environment(environment: InstanceEnvironment, directory: Path) -> list[str]:
+    """Build a Python environment. Returns the packages that were left out."""
     not_on_conda = _run_conda(_install_from_conda(environment, directory))
     # If a package is in both lists, the version from pip's list wins.
     by_name = {normalised(name): (name, version) for name, version in (*not_on_conda, *environment.pins.pip)}
@@ -168,7 +167,7 @@ def main() -> None:
     if isinstance(request, list):
         left_out = _run_conda(_install_system_packages(request, directory))
     else:
-        left_out = _build_environment(request, directory)
+        left_out = _build_environment(InstanceEnvironment(msgspec.convert(request, Pins)), directory)
     (directory / LEFT_OUT_FILE).write_text(json.dumps(left_out))
     shutil.rmtree(directory / "conda-meta", ignore_errors=True)  # nothing reads it, and it has megabytes
     directory.chmod(0o755)
