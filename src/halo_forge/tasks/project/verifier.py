@@ -2,8 +2,6 @@
 
 A failure counts against the model only if the project works on this machine, which a run of its reference shows.
 Without a reference, a failure that the machine may have caused is compared with a run of the untouched project.
-
-Limits: tests and answer share a process, and `forgery` recognises only plain attempts to forge a report.
 """
 
 from __future__ import annotations
