@@ -26,16 +26,12 @@ class InFlight:
     def change(self, episode: object, amount: int) -> None:
         """Reserve `amount` bytes for an episode, or free them if negative. Raises `RequestError` at the limit."""
         with self._lock:
-            old_bytes = self._by_episode[episode]
-            new_bytes = old_bytes + amount
-            if new_bytes > EPISODE_BYTES:
+            by_episode = self._by_episode + Counter({episode: amount})  # the sum omits episodes that are at 0
+            if by_episode[episode] > EPISODE_BYTES:
                 raise _limit_error("an episode", EPISODE_BYTES)
-            other_episodes_bytes = (used for other, used in self._by_episode.items() if other is not episode)
-            if sum(max(0, used - OWN_BYTES) for used in (new_bytes, *other_episodes_bytes)) > SHARED_BYTES:
+            if sum(max(0, used - OWN_BYTES) for used in by_episode.values()) > SHARED_BYTES:
                 raise _limit_error("all episodes", SHARED_BYTES)
-            self._by_episode[episode] = new_bytes
-            if not new_bytes:
-                del self._by_episode[episode]
+            self._by_episode = by_episode
 
 
 class Claim:
