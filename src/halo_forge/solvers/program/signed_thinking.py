@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from halo_forge.models.messages import Message, Tool
 from halo_forge.models.wire.chat import echo_without_text, without_signed_thinking
@@ -18,26 +18,26 @@ from halo_forge.solvers.stored_requests import message_fields
 from halo_forge.types.episode import Step
 
 
-@dataclass(frozen=True, slots=True)
-class _StoredReply:
-    """A step, and the digest of the request that it answers."""
-
-    step: Step
-    request_digest: bytes
-
-
 class EchoStore:
-    """Keeps the replies of one episode, keyed by their call ids, or by their text if they have no calls."""
+    """Finds the replies that messages repeat, and restores their echoes. `steps` is the episode's own, growing list."""
 
-    def __init__(self) -> None:
-        self._replies: dict[tuple[str, str], list[_StoredReply]] = {}
+    def __init__(self, steps: Sequence[Step]) -> None:
+        self._steps = steps
+        self._request_digests: dict[int, bytes] = {}  # by step number
+        self._step_numbers: dict[tuple[str, str], list[int]] = {}  # by call id, or by text for a reply without calls
 
-    def add(self, step: Step, request_digest: bytes) -> None:
-        """Remember a reply. `request_digest` is what `restored` has returned for its request."""
+    def add(self, number: int, request_digest: bytes) -> None:
+        """Remember a step's reply. `request_digest` is what `restored` has returned for its request."""
+        step = self._steps[number]
+        self._request_digests[number] = request_digest
         keys = [("call", call.id) for call in step.calls] or [("text", step.text.strip())]
-        reply = _StoredReply(step, request_digest)
         for key in keys:
-            self._replies.setdefault(key, []).append(reply)
+            self._step_numbers.setdefault(key, []).append(number)
+
+    def steps_repeated_by(self, message: Message) -> Sequence[int]:
+        """The numbers of the steps whose reply this message repeats. Several replies may have the same text."""
+        key = ("call", message.tool_calls[0].id) if message.tool_calls else ("text", message.content.strip())
+        return self._step_numbers.get(key, ()) if message.role == "assistant" else ()
 
     def restored(self, messages: Sequence[Message], tools: Sequence[Tool]) -> tuple[tuple[Message, ...], bytes]:
         """The messages with `Message.echo` restored, and a digest of the whole request."""
@@ -46,18 +46,18 @@ class EchoStore:
         result = []
         for message in messages:
             sent = message
-            if message.role == "assistant" and (reply := self._find(message, prefix_hash.digest(), used)) is not None:
-                used.add(id(reply))
-                sent = _with_echo(message, reply.step, has_same_prefix=reply.request_digest == prefix_hash.digest())
+            if (number := self._find(message, prefix_hash.digest(), used)) is not None:
+                used.add(number)
+                has_same_prefix = self._request_digests[number] == prefix_hash.digest()
+                sent = _with_echo(message, self._steps[number], has_same_prefix=has_same_prefix)
             prefix_hash.update(json.dumps(message_fields(sent)).encode())
             result.append(sent)
         return tuple(result), prefix_hash.digest()
 
-    def _find(self, message: Message, request_digest: bytes, used: set[int]) -> _StoredReply | None:
-        """The stored reply that an assistant message repeats. One that had the same messages before it is preferred."""
-        key = ("call", message.tool_calls[0].id) if message.tool_calls else ("text", message.content.strip())
-        unused_replies = [reply for reply in self._replies.get(key, ()) if id(reply) not in used]
-        return max(unused_replies, key=lambda reply: reply.request_digest == request_digest, default=None)
+    def _find(self, message: Message, request_digest: bytes, used: set[int]) -> int | None:
+        """The step whose echo a message gets. One that had the same messages before it is preferred."""
+        unused_steps = [number for number in self.steps_repeated_by(message) if number not in used]
+        return max(unused_steps, key=lambda number: self._request_digests[number] == request_digest, default=None)
 
 
 def _with_echo(message: Message, step: Step, *, has_same_prefix: bool) -> Message:

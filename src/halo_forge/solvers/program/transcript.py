@@ -66,9 +66,8 @@ class Transcript:
         self._rules = rules
         self._task = task
         self._writer = RequestWriter()
-        self._echoes = EchoStore()
+        self._echoes = EchoStore(self.steps)
         self._call_steps: dict[str, int] = {}  # the number of a step, by the id of each of its calls
-        self._text_steps: dict[str, int] = {}  # the same for a step without calls, by its text
         self._first_changed = 0  # the lowest step number changed since `take_changes`
 
     def episode(self) -> Episode:
@@ -118,10 +117,8 @@ class Transcript:
             step = replace(step, calls=tuple(self._register_call(call, number) for call in reply.tool_calls))
         if step.calls and is_main:
             self.main.add_reply(number)
-        elif not step.calls:
-            self._text_steps[step.text.strip()] = number
-        self._echoes.add(step, turn.digest)
         self.steps.append(step)
+        self._echoes.add(number, turn.digest)
         return step
 
     @property
@@ -139,7 +136,7 @@ class Transcript:
 
     def _continues_main(self, incoming: Incoming) -> bool:
         """Whether a request continues the main conversation. Steps that it quotes as summaries are marked as such."""
-        contained_steps = [number for number in map(self._step_number_of, incoming.messages) if number is not None]
+        contained_steps = [numbers[-1] for numbers in map(self._echoes.steps_repeated_by, incoming.messages) if numbers]
         summaries = self.main.summaries_in(incoming, contained_steps)
         for number in summaries:
             self._replace_step(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
@@ -147,14 +144,6 @@ class Transcript:
         if is_main:
             self.main.add_request(contained_steps)
         return is_main
-
-    def _step_number_of(self, message: Message) -> int | None:
-        """The number of the step whose reply this message repeats, if any."""
-        if message.role != "assistant":
-            return None
-        if message.tool_calls:
-            return self._call_steps.get(message.tool_calls[0].id)
-        return self._text_steps.get(message.content.strip())
 
     def _store_request(self, turn: ProgramTurn, seed: int | None) -> StoredRequest:
         request = replace(self._writer.add(turn.sent), stop=turn.stop, seed=seed)
@@ -195,8 +184,8 @@ class Transcript:
                 yield f"{_CHANGED_RESULT_NOTE}\n{new_by_position[position]}"
 
     def _is_own_reply(self, message: Message) -> bool:
-        number = self._step_number_of(message)
-        return number is not None and message.content.strip() == self.steps[number].text.strip()
+        numbers = self._echoes.steps_repeated_by(message)
+        return bool(numbers) and message.content.strip() == self.steps[numbers[-1]].text.strip()
 
     def _output_of(self, result: Message) -> str | None:
         number = self._call_steps.get(result.tool_call_id or "")
