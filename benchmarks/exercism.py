@@ -29,7 +29,7 @@ from halo_forge.problems import load_problems
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.tasks.dependencies.store import environment
 from halo_forge.tasks.project.command import archive
-from halo_forge.tasks.registry import Tasks, open_tasks
+from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Language, Limits, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
 
@@ -95,7 +95,7 @@ def main() -> None:
         + "|"
     )
     with closing(open_sandbox()) as sandbox:
-        verifier, _ = open_tasks("auto", JudgeContext(sandbox, Limits()))
+        verifier = Tasks(JudgeContext(sandbox, Limits()))
         for language, (title, usual) in USUAL.items():
             verifier.prepare(frozenset({language}))
             ours = same = other = 0.0

@@ -8,9 +8,9 @@ from typing import Self
 from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.environment import raise_open_files
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
-from halo_forge.tasks.registry import Tasks, open_tasks
+from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Language
-from halo_forge.verifiers.base import JudgeContext, Verifier
+from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.python.interpreter import find_interpreter
 
@@ -18,11 +18,11 @@ from halo_forge.verifiers.python.interpreter import find_interpreter
 class OpenJudge:
     """A verifier and the tasks, with the sandbox that they use. As a context manager, it closes the sandbox on exit."""
 
-    def __init__(self, sandbox: FairSandbox, context: JudgeContext, tasks: Tasks, verifier: Verifier) -> None:
+    def __init__(self, sandbox: FairSandbox, context: JudgeContext, tasks: Tasks) -> None:
         self.sandbox = sandbox
         self.context = context
         self.tasks = tasks
-        self.verifier = verifier
+        self.verifier = tasks.named_verifier
         self._prepared_languages: set[Language] = set()
         self._prepare_lock = threading.Lock()
 
@@ -69,7 +69,7 @@ def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> Op
     try:
         flags = None if config.compile_flags is None else tuple(config.compile_flags)
         context = JudgeContext(sandbox, config.limits, flags, python, cancel, config.serves_clients, config)
-        return OpenJudge(sandbox, context, *open_tasks(config.verifier, context))
+        return OpenJudge(sandbox, context, Tasks(context, config.verifier))
     except BaseException:
         sandbox.close()
         raise

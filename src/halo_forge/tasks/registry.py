@@ -41,14 +41,20 @@ class Tasks:
 
     name = AUTO
 
-    def __init__(self, context: JudgeContext, programs: Verifier) -> None:
-        """`programs` judges the problems that ask for an ordinary program."""
+    def __init__(self, context: JudgeContext, verifier_name: str = AUTO) -> None:
+        """The named verifier judges ordinary programs. `open_program_verifier` may raise `ToolchainError` for it."""
+        programs = open_program_verifier(verifier_name, context)
         versions = programs.versions if isinstance(programs, AutoVerifier) else {}
         self.programs = programs
         self.languages = programs.languages
         self.context = TaskContext(context, programs, versions)
         self._tasks = {kind: kind.open(self.context) for kind in KINDS.values()}
         self._tasks_with_set_up = [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
+
+    @property
+    def named_verifier(self) -> Verifier:
+        """The verifier that was asked for. Only ``auto`` judges more than ordinary programs."""
+        return self if isinstance(self.programs, AutoVerifier) else self.programs
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         return self.programs.prepare(languages)
@@ -104,16 +110,6 @@ class Tasks:
                 yield task, task_problems
 
 
-def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:
-    """The tasks, and the verifier called `name`. Only the verifier ``auto`` judges more than ordinary programs.
-
-    Raises:
-        ToolchainError: there is no such verifier, or it is a plug-in that cannot be loaded.
-    """
-    tasks = Tasks(context, open_program_verifier(name, context))
-    return tasks, (tasks if name == AUTO else tasks.programs)
-
-
 def open_verifier(name: str, context: JudgeContext) -> Verifier:
-    """The verifier of `open_tasks`."""
-    return open_tasks(name, context)[1]
+    """The verifier of this name. Raises `ToolchainError` if there is none, or it is a plug-in that can't be loaded."""
+    return Tasks(context, name).named_verifier

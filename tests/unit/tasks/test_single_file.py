@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.tasks import single_file
-from halo_forge.tasks.registry import Tasks, open_tasks
+from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Episode
@@ -26,7 +26,7 @@ FIX = "echo '    return 2 * n' >>solution.py"
 
 @pytest.fixture(scope="module")
 def tasks(sandbox: Sandbox) -> Tasks:
-    return open_tasks("auto", JudgeContext(sandbox, Limits()))[0]
+    return Tasks(JudgeContext(sandbox, Limits()))
 
 
 def verdict_after(tasks: Tasks, command: str, problem: Problem = TWICE, submitted: str | None = None) -> Verdict:
