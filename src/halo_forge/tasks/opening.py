@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from typing import Self
+from contextlib import AbstractContextManager
 
 from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.environment import raise_open_files
@@ -15,7 +15,7 @@ from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.python.interpreter import find_interpreter
 
 
-class OpenJudge:
+class OpenJudge(AbstractContextManager["OpenJudge"]):
     """A verifier and the tasks, with the sandbox that they use. As a context manager, it closes the sandbox on exit."""
 
     def __init__(self, sandbox: FairSandbox, context: JudgeContext, tasks: Tasks) -> None:
@@ -25,9 +25,6 @@ class OpenJudge:
         self.verifier = tasks.named_verifier
         self._prepared_languages: set[Language] = set()
         self._prepare_lock = threading.Lock()
-
-    def __enter__(self) -> Self:
-        return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
