@@ -14,7 +14,7 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
 
@@ -230,6 +230,12 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
     """The closest of `known`, as a part of an error message; empty if none is close."""
     matches = difflib.get_close_matches(word, list(known), n=1)
     return f" (did you mean '{matches[0]}'?)" if matches else ""
+
+
+def first_few(names: Sequence[str], limit: int) -> str:
+    """At most `limit` names, and the number of the others: ``a, b and 3 more``."""
+    more = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + more
 
 
 def pluralise(number: int, word: str, plural: str | None = None) -> str:

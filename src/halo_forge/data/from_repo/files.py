@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 from halo_forge.data.from_repo.history import History
-from halo_forge.errors import UserError, quote_path
+from halo_forge.errors import UserError, first_few, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB, parent_directories
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies.installed.python import mapped_directories
@@ -67,8 +67,7 @@ def read_repository(root: Path, history: History) -> tuple[Tree, list[str]]:
 
 
 def _listed(paths: list[str]) -> str:
-    more = f" and {len(paths) - _MAX_PATHS_IN_NOTE} more" if len(paths) > _MAX_PATHS_IN_NOTE else ""
-    return ", ".join(map(quote_path, paths[:_MAX_PATHS_IN_NOTE])) + more
+    return first_few([quote_path(path) for path in paths], _MAX_PATHS_IN_NOTE)
 
 
 def is_secret(name: str) -> bool:

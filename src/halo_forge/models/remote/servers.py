@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
-from halo_forge.errors import EngineError, ModelError, did_you_mean
+from halo_forge.errors import EngineError, ModelError, did_you_mean, first_few
 from halo_forge.models.base import LLAMACPP_NAMES, OFF_VALUES, SamplingSettings
 from halo_forge.models.chat_template import ChatTemplate
 from halo_forge.models.gguf import file_size
@@ -294,5 +294,4 @@ def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Seq
 
 
 def _names(cards: Sequence[JSONObject]) -> str:
-    more = f" and {len(cards) - _MAX_SHOWN_MODELS} more" if len(cards) > _MAX_SHOWN_MODELS else ""
-    return ", ".join(card["id"] for card in cards[:_MAX_SHOWN_MODELS]) + more
+    return first_few([card["id"] for card in cards], _MAX_SHOWN_MODELS)

@@ -12,6 +12,7 @@ from functools import partial
 from itertools import pairwise
 
 from halo_forge._util.text import NO_NETWORK
+from halo_forge.errors import first_few
 from halo_forge.types.project import Instance
 from halo_forge.verifiers.frameworks.messages import missing_names
 from halo_forge.verifiers.frameworks.reports import Status, TestResult
@@ -176,15 +177,10 @@ def missing_requirements(log: str, left_out: Sequence[str]) -> list[str]:
     if (error := NO_NETWORK.search(log)) is not None:
         causes.append(f"the tests have no network here, and their log says {error[0]!r}")
     if left_out:
-        causes.append(f"these packages could not be installed: {_first_few(left_out)}")
+        causes.append(f"these packages could not be installed: {first_few(left_out, _MAX_NAMED)}")
     if names := missing_names(log) | set(_SKIPPED_IMPORT.findall(log)):
-        causes.append(f"the log says that these were not found: {_first_few(sorted(names))}")
+        causes.append(f"the log says that these were not found: {first_few(sorted(names), _MAX_NAMED)}")
     return causes
-
-
-def _first_few(names: Sequence[str]) -> str:
-    more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
-    return ", ".join(names[:_MAX_NAMED]) + more
 
 
 def _status(name: str, statuses: Mapping[str, Status]) -> Status:
