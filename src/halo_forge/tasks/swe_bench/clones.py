@@ -9,7 +9,6 @@ import logging
 import os
 import re
 import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -189,7 +188,7 @@ def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"", env: Mapping[
         raise ToolchainError("SWE-bench's instances need git; install it (apt install git)")
     variables = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
     variables |= {"GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C", **(env or {})}
-    process: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=variables)
+    process = run_child(["git", *arguments], tick, stdin=stdin, env=variables)
     if process.returncode != 0:
         errors = [line for line in process.stderr.splitlines() if line.startswith(b"fatal: ")]
         error_class = _TemporaryFailure if _TEMPORARY_ERROR.search(process.stderr) else DependencyError
