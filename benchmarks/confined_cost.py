@@ -62,7 +62,7 @@ def installations(options: argparse.Namespace, sandbox: str) -> Measured:
             clone = verifier.clone(prepared.instance)
             commit = prepared.instance.commit
             with tempfile.TemporaryDirectory() as directory:
-                checkout.install(clone, commit, prepared.recipe, prepared.tools, Path(directory), verifier.tick)
+                checkout.install(clone, commit, prepared.recipe, prepared.tools, Path(directory))
         return cpu_s() - started_s, f"{len(instances)} installed"
 
 

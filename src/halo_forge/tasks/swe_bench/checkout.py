@@ -153,7 +153,7 @@ class WheelFetcher:
         return bool(missing)
 
 
-def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, directory: Path, tick: Tick) -> float:
+def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, directory: Path) -> float:
     """Install a commit as `GIT`, `FILES` and `LAYER` in `directory`. Returns the CPU time. Raises `DependencyError`."""
     commit = clone.git("rev-parse", f"{commit}^{{commit}}").decode().strip()
     pack, environment = clone.pack(commit, directory), tools.environment
@@ -164,7 +164,7 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, dir
         arguments += [str(environment.python), environment.minor_version, flags]
     is_public = environment is not None and environment.pins.is_trusted
     sources = Sources(clone, commit, directory, may_download=not tools.context.serves_clients, is_public=is_public)
-    wheels = WheelFetcher(environment, clone.repository, tick)
+    wheels = WheelFetcher(environment, clone.repository, clone.tick)
     shell = shell_script(__package__, ENTER, "install.sh")
     while True:  # the sandbox has no network, so fetch what each failed attempt has asked for, and try again
         execution = tools.run(shell, *arguments, files=pack | sources.files)

@@ -306,7 +306,7 @@ class InstanceVerifier:
         instance = prepared.instance
         clone = self.clone(instance)
         with self._doing(f"installing {instance.name}"):
-            install_s = checkout.install(clone, instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
+            install_s = checkout.install(clone, instance.commit, prepared.recipe, prepared.tools, directory)
         with self._doing(f"checking {instance.name}"):
             fault, cpu_s = self._check(prepared)
         if fault is not None:
