@@ -219,7 +219,7 @@ class Scope:
 
     def count(self, keys: SampleKeys) -> int:
         """How many of `keys` the result covers."""
-        return keys.count(self.problems, self.samples)
+        return sum(map(self.has, keys))
 
     def of(self, judged: Iterable[JudgedSample], *, timed: bool = True) -> Iterator[JudgedSample]:
         """Yield the samples of `judged` that are in this scope, as if the run had no others.
@@ -253,6 +253,3 @@ class Quota(Scope):
 
     def limit(self, problem_id: str) -> int:
         return self.problems[problem_id]
-
-    def count(self, keys: SampleKeys) -> int:
-        return sum(map(self.has, keys))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, MutableSet
+from collections.abc import Iterable, Iterator, MutableSet
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
@@ -126,16 +126,6 @@ class SampleKeys(MutableSet[SampleKey]):
 
     def __len__(self) -> int:
         return sum(bits.bit_count() for bits in self._bits.values())
-
-    def count(self, problems: Container[str], below: int | None) -> int:
-        """Count the keys that belong to `problems` and, if `below` is given, have a smaller index."""
-        total = 0
-        for (problem_id, block), bits in self._bits.items():
-            if problem_id in problems:
-                # Shifting out the indices that are smaller than `below` leaves those that must not be counted.
-                excluded_bits = 0 if below is None else bits >> max(0, below - block * _BLOCK_BITS)
-                total += bits.bit_count() - excluded_bits.bit_count()
-        return total
 
     def add(self, value: SampleKey) -> None:
         """Add a key."""

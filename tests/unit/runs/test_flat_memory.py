@@ -103,4 +103,5 @@ def test_sample_keys_behave_like_a_set(steps: list[tuple[str, SampleKey]], other
 @given(st.sets(KEYS), st.sampled_from([None, 0, 1, 64, 1023, 1024, 1025, 2048]))
 def test_a_scope_counts_the_keys_that_it_has(keys: set[SampleKey], samples: int | None) -> None:
     scope = Scope({"a"}, samples)
-    assert scope.count(SampleKeys(keys)) == sum(map(scope.has, keys))
+    covered = [index for problem_id, index in keys if problem_id == "a" and (samples is None or index < samples)]
+    assert scope.count(SampleKeys(keys)) == len(covered)
