@@ -44,7 +44,6 @@ from halo_forge.version import JUDGE_REVISION, __version__
 _MAX_BUILDS = 4  # the most environments that are built at the same time
 _FORMAT = 3  # increase it when the stored archives or the check change
 _EMPTY_PATCH = "the patch is empty"
-_NEVER_RUN = "the record expects the test {!r}, which is never run"
 _CHECK_FILE = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
 _INSTALL_FACTOR = 3  # an answer that is installed again also gets this multiple of the first installation's CPU time
@@ -92,6 +91,7 @@ class _Run:
     log: str
     statuses: dict[str, Status]  # of all tests in the log, by name
     failed: list[TestResult]  # the expected tests that did not pass, including missing ones
+    missing: list[str]  # the names of those that are not in the log
     exit_status: int | None  # of the test command; None if it did not end
     bytecode: bytes  # a tar archive, if it was asked for
 
@@ -345,8 +345,8 @@ class InstanceVerifier:
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             fault = f"the record has no gold patch, and its tests do not work here without one ({why})"
             return "; ".join([fault, *_missing_requirements(prepared, empty_run)]), 0.0
-        if (record_fault := _unknown_test(instance, empty_run)) is not None:
-            return _why_not_run(prepared, empty_run, record_fault), 0.0
+        if empty_run.missing and _expects_unknown_test(instance, empty_run):
+            return _why_not_run(prepared, empty_run, advice="; correct its name"), 0.0
         return None, _effective_cpu_s(empty_run.execution)
 
     def _test_gold(self, prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits) -> tuple[_Run, Verdict]:
@@ -364,32 +364,21 @@ def _read_check(directory: Path) -> JSONObject:
     return check
 
 
-def _misspelt_test(instance: Instance, run: _Run) -> str | None:
-    """The fault of a record that expects a test which is not run, while one with nearly the same name is."""
-    missing = _first_missing(run)
-    if missing is None:
-        return None
+def _similar_test(instance: Instance, run: _Run) -> str | None:
+    """A test that has run, and has nearly the same name as the first missing one."""
+    missing = run.missing[0]
     candidates = (name for name in _unexpected_tests(instance, run) if not missing.startswith(f"{name}::"))
-    similar = closest(missing, candidates, _MIN_SIMILARITY)
-    return None if similar is None else f"{_NEVER_RUN.format(missing)}; did you mean {similar!r}?"
+    return closest(missing, candidates, _MIN_SIMILARITY)
 
 
-def _unknown_test(instance: Instance, run: _Run) -> str | None:
-    """The fault of a record that expects a test which does not exist, going by the run without a patch.
+def _expects_unknown_test(instance: Instance, run: _Run) -> bool:
+    """Whether the first test that is missing in the run without a patch does not exist.
 
     A test is missing there too if its file imports what only the fix defines. That shows as a failure under another
     name, which is not like the test's.
     """
-    if (misspelling := _misspelt_test(instance, run)) is not None:
-        return misspelling
-    missing = _first_missing(run)
-    if missing is None or any(run.statuses[name] is Status.FAILED for name in _unexpected_tests(instance, run)):
-        return None
-    return f"{_NEVER_RUN.format(missing)}; correct its name"
-
-
-def _first_missing(run: _Run) -> str | None:
-    return next((test.name for test in run.failed if test.status is Status.MISSING), None)
+    has_other_failure = any(run.statuses[name] is Status.FAILED for name in _unexpected_tests(instance, run))
+    return not has_other_failure or _similar_test(instance, run) is not None
 
 
 def _unexpected_tests(instance: Instance, run: _Run) -> list[str]:
@@ -415,7 +404,8 @@ def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, 
     log = script.with_official_paths(execution.stdout.decode(errors="replace"))
     statuses = logs.read_log(prepared.instance, log)
     failed = logs.not_passed(prepared.instance, statuses)
-    return _Run(execution, limits, log, statuses, failed, exit_status, bytecode if keeps_bytecode else b"")
+    missing = [test.name for test in failed if test.status is Status.MISSING]
+    return _Run(execution, limits, log, statuses, failed, missing, exit_status, bytecode if keeps_bytecode else b"")
 
 
 def _effective_cpu_s(execution: Execution) -> float:
@@ -430,7 +420,7 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
     if execution.killed_by is not None and (limit := failure(execution, run.limits)) is not None:
         outcome, how = limit
         return build(outcome, detail=f"the tests {how}\n{output}", errors=f"the tests {how}", passed=0)
-    if all(test.status is Status.MISSING for test in run.failed) and len(run.failed) == total:
+    if len(run.missing) == total:
         detail = f"{messages.NO_TEST_REPORTED}\n{output}"
         if messages.says_not_compiled(output):
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=detail, errors=messages.NO_TEST_REPORTED)
@@ -455,19 +445,21 @@ def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
         return "; ".join([verdict.detail.partition("\n")[0], *_missing_requirements(prepared, run)])
 
     failed = f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {run.failed[0].name!r}"
-    missing = [test for test in run.failed if test.status is Status.MISSING]
     test_files = script.patched_paths([prepared.instance.test_patch])
-    if missing and test_files and test_files.isdisjoint(script.patched_paths([prepared.script])):
+    if run.missing and test_files and test_files.isdisjoint(script.patched_paths([prepared.script])):
         return f"{failed}; the eval_script has to apply the test patch itself"
-    if missing == run.failed:
-        return _why_not_run(prepared, run, _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name))
+    if len(run.missing) == len(run.failed):
+        return _why_not_run(prepared, run)
     return "; ".join([failed, *_missing_requirements(prepared, run)])
 
 
-def _why_not_run(prepared: Prepared, run: _Run, record_fault: str) -> str:
-    """Why an expected test did not run. The record is blamed only if nothing was lacking here."""
-    missing = _missing_requirements(prepared, run)
-    return "; ".join([f"the test {_first_missing(run)!r} did not run", *missing]) if missing else record_fault
+def _why_not_run(prepared: Prepared, run: _Run, advice: str = "") -> str:
+    """Why the first missing test did not run. The record is blamed only if nothing was lacking here."""
+    if lacking := _missing_requirements(prepared, run):
+        return "; ".join([f"the test {run.missing[0]!r} did not run", *lacking])
+    if (similar := _similar_test(prepared.instance, run)) is not None:
+        advice = f"; did you mean {similar!r}?"
+    return f"the record expects the test {run.missing[0]!r}, which is never run{advice}"
 
 
 def _missing_requirements(prepared: Prepared, run: _Run) -> list[str]:
