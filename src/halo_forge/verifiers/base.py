@@ -220,7 +220,7 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
         and len(execution.stderr) >= limits.output_bytes
     )
     if execution.killed_by is not None and not is_long_report:
-        return _LIMIT_OUTCOMES[execution.killed_by], limit_message(execution.killed_by, limits)
+        return limit_failure(execution.killed_by, limits)
     if execution.exit_code == 0:
         return None
     stderr = execution.stderr.decode(errors="replace")
@@ -236,21 +236,13 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
     return Outcome.RUNTIME_ERROR, f"exit status {execution.exit_code}\n{stderr}"
 
 
-_LIMIT_OUTCOMES = {
-    KilledBy.CPU: Outcome.TIME_LIMIT,
-    KilledBy.WALL: Outcome.TIME_LIMIT,
-    KilledBy.MEMORY: Outcome.MEMORY_LIMIT,
-    KilledBy.OUTPUT: Outcome.OUTPUT_LIMIT,
-    KilledBy.FILES: Outcome.OUTPUT_LIMIT,
-}
-
-
-def limit_message(killed_by: KilledBy, limits: ResourceLimits) -> str:
-    """The text that says which limit a process exceeded, such as "used more than 256 MB". It has no subject."""
+def limit_failure(killed_by: KilledBy, limits: ResourceLimits) -> tuple[Outcome, str]:
+    """The outcome for exceeding a limit, and a text without a subject, such as "used more than 256 MB"."""
+    cpu = f"{limits.cpu_s:g} s of CPU"
     return {
-        KilledBy.CPU: f"used more than {limits.cpu_s:g} s of CPU time",
-        KilledBy.WALL: f"did not end within {limits.wall_s:g} s, though it used less than {limits.cpu_s:g} s of CPU",
-        KilledBy.MEMORY: f"used more than {limits.memory_mb} MB",
-        KilledBy.OUTPUT: f"printed more than {limits.output_bytes} bytes",
-        KilledBy.FILES: f"wrote more than {limits.tmp_mb} MB of files",
+        KilledBy.CPU: (Outcome.TIME_LIMIT, f"used more than {cpu} time"),
+        KilledBy.WALL: (Outcome.TIME_LIMIT, f"did not end within {limits.wall_s:g} s, though it used less than {cpu}"),
+        KilledBy.MEMORY: (Outcome.MEMORY_LIMIT, f"used more than {limits.memory_mb} MB"),
+        KilledBy.OUTPUT: (Outcome.OUTPUT_LIMIT, f"printed more than {limits.output_bytes} bytes"),
+        KilledBy.FILES: (Outcome.OUTPUT_LIMIT, f"wrote more than {limits.tmp_mb} MB of files"),
     }[killed_by]

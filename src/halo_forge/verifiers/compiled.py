@@ -36,7 +36,7 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.verifiers import broken_tests, safe_errors
-from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_message, shorten
+from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_failure, shorten
 from halo_forge.verifiers.caches import HeaderCache, cached_files
 from halo_forge.verifiers.frameworks.base import TestFramework, with_report
 from halo_forge.verifiers.frameworks.registry import frameworks_of
@@ -320,7 +320,7 @@ class CompiledVerifier:
             if execution.exit_code == _NOT_FOUND:
                 raise JudgeError(f"{spec.compiler} could not be started: {output}")
             if execution.killed_by is not None:
-                exceeded = limit_message(execution.killed_by, command.limits)
+                _, exceeded = limit_failure(execution.killed_by, command.limits)
                 raise CompileError(f"the compiler {exceeded}\n{output}", execution.killed_by)
             raise CompileError(output or failed[1])
         warned = _WARNING.search(execution.stderr + execution.stdout) is not None
