@@ -54,7 +54,7 @@ def programs() -> Iterator[tuple[str, Language, str]]:
     """The verifier, the language, and a program that prints ``ready``."""
     yield "python", Language.PYTHON, PYTHON
     for name, specs in TOOLCHAINS.items():
-        for spec in specs:
+        for spec in specs.values():
             if spec.run:
                 yield name, spec.language, spec.self_test
 

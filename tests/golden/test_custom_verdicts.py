@@ -87,7 +87,8 @@ def test_a_compiler_fits_in(judges: Judges) -> None:
     assert judged(judges, command, source, language=Language.CPP).passed
 
 
-READY = {spec.language: spec.self_test for specs in TOOLCHAINS.values() for spec in specs}  # each prints "ready"
+# Each prints "ready".
+READY = {language: spec.self_test for specs in TOOLCHAINS.values() for language, spec in specs.items()}
 
 
 @pytest.mark.parametrize(

@@ -88,7 +88,7 @@ def verdicts_while_killing(
     judges: Judges, language: Language, verifier: str, name: str, *, once: bool
 ) -> Iterator[Verdict]:
     """Judge the language's own small program again and again; yields the verdicts while something of it was killed."""
-    (source,) = (spec.self_test for spec in TOOLCHAINS[verifier] if spec.language is language)
+    source = TOOLCHAINS[verifier][language].self_test
     trusted = judges.verifier(language, Limits(), verifier)
     problem = Problem("killed", "", language, cases=() if language in INTERPRETED else (Case("", "ready\n"),))
     end, caught = time.monotonic() + LONG_S / 2, False

@@ -103,7 +103,7 @@ class Judges:
 def missing_tools(language: Language, verifier: str = "auto") -> list[str]:
     """The commands that judging a language needs and that are not on PATH."""
     known = [TOOLCHAINS[verifier]] if verifier in TOOLCHAINS else list(TOOLCHAINS.values())
-    specs = [spec for family in known for spec in family if spec.language is language]
+    specs = [family[language] for family in known if language in family]
     return [tool.name for spec in specs[:1] for tool in spec.installed().tools if shutil.which(tool.name) is None]
 
 

@@ -189,9 +189,8 @@ def sides(sandbox: Sandbox, language: Language, flags: tuple[str, ...] | None = 
     made = []
     for headers in (True, False):
         seen = Recording(sandbox)
-        specs = {
-            s.language: s if headers else replace(s, headers=None) for s in TOOLCHAINS["gcc"] if s.language is language
-        }
+        spec = TOOLCHAINS["gcc"][language]
+        specs = {language: spec if headers else replace(spec, headers=None)}
         verifier = CompiledVerifier("gcc", specs, JudgeContext(seen, Limits(), flags))
         verifier.prepare(frozenset({language}))
         made.append(Side(verifier, seen))

@@ -31,11 +31,13 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, InstalledTools, ins
 
 __getattr__ = _compat.moved_names(__name__)
 
+AUTO, CUSTOM = "auto", custom.NAME
+
 
 class AutoVerifier:
     """Passes each program to the verifier of its language."""
 
-    name = "auto"
+    name = AUTO
 
     def __init__(self, custom: Verifier, by_language: Mapping[Language, Verifier]) -> None:
         """Combine verifiers; `custom` judges the problems that have their own test command."""
@@ -114,32 +116,25 @@ class PluginVerifier:
             ) from error
 
 
-AUTO, CUSTOM = "auto", custom.NAME
-
-
-TOOLCHAINS: dict[str, tuple[CompiledLanguage, ...]] = {}  # by verifier name; "gcc" has two specs, for C and C++
+TOOLCHAINS: dict[str, dict[Language, CompiledLanguage]] = {}  # by verifier name; "gcc" has two specs, for C and C++
 for _language in Language:
     if _language is not Language.PYTHON:  # `PythonVerifier` judges it
         for _name, _spec in import_module(f"halo_forge.verifiers.languages.{_language}").TOOLCHAINS.items():
-            TOOLCHAINS[_name] = (*TOOLCHAINS.get(_name, ()), _spec)
-
-
-def _compiled_verifier(name: str, context: JudgeContext) -> Verifier:
-    return CompiledVerifier(name, {spec.language: spec for spec in TOOLCHAINS[name]}, context)
+            TOOLCHAINS.setdefault(_name, {})[_language] = _spec
 
 
 @functools.cache
 def all_tools() -> InstalledTools:
     """The installed tools of all languages, for commands that may use any of them."""
-    return installed_tools(spec for specs in TOOLCHAINS.values() for spec in specs)
+    return installed_tools(spec for specs in TOOLCHAINS.values() for spec in specs.values())
 
 
 def auto_verifier(context: JudgeContext) -> AutoVerifier:
     """The verifier ``auto``. If several toolchains support a language, the first one judges it."""
     by_language: dict[Language, Verifier] = {Language.PYTHON: PythonVerifier(context)}
     for name, specs in TOOLCHAINS.items():
-        verifier = _compiled_verifier(name, context)
-        by_language = {**{spec.language: verifier for spec in specs}, **by_language}  # earlier entries win
+        verifier = CompiledVerifier(name, specs, context)
+        by_language = {**dict.fromkeys(specs, verifier), **by_language}  # earlier entries win
     return AutoVerifier(CustomVerifier(context, all_tools), by_language)
 
 
@@ -147,7 +142,7 @@ VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
     AUTO: auto_verifier,
     CUSTOM: lambda context: CustomVerifier(context, all_tools),
     "python": PythonVerifier,
-    **{name: functools.partial(_compiled_verifier, name) for name in TOOLCHAINS},
+    **{name: functools.partial(CompiledVerifier, name, specs) for name, specs in TOOLCHAINS.items()},
 }
 
 
@@ -166,7 +161,7 @@ def default_judges(context: JudgeContext) -> dict[Language, str]:
 
 def with_language_of(name: str, problem: Problem) -> Problem:
     """The problem in a language of the verifier called `name`, if its file leaves the language open."""
-    languages = [Language.PYTHON] if name == "python" else [spec.language for spec in TOOLCHAINS.get(name, ())]
+    languages = [Language.PYTHON] if name == "python" else list(TOOLCHAINS.get(name, ()))
     if not problem.language_is_inferred or not languages or problem.language in languages:
         return problem
     return replace(problem, language=languages[-1])  # C++, for a verifier that also knows C
@@ -174,7 +169,7 @@ def with_language_of(name: str, problem: Problem) -> Problem:
 
 def compiles_only(name: str) -> bool:
     """Whether the verifier called `name` can only compile programs and not run them."""
-    return name in TOOLCHAINS and not any(spec.run for spec in TOOLCHAINS[name])
+    return name in TOOLCHAINS and not any(spec.run for spec in TOOLCHAINS[name].values())
 
 
 def judges_by_program(verifier: Verifier) -> bool:

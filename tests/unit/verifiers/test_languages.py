@@ -26,7 +26,9 @@ from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_jud
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, find_tool
 from support.judging import missing_tools
 
-SPECS = [pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs]
+SPECS = [
+    pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs.values()
+]
 LIMITS = ResourceLimits(cpu_s=1, memory_mb=1, output_bytes=1, file_mb=1, tmp_mb=1, processes=1)
 
 
@@ -226,7 +228,7 @@ class TestWarm:
     @pytest.mark.slow
     def test_verdicts_do_not_depend_on_it(self, name: str, tmp_path: Path, sandbox: Sandbox) -> None:
         (tmp_path / "halo-forge").write_text("a file in the way")
-        (spec,) = TOOLCHAINS[name]
+        (spec,) = TOOLCHAINS[name].values()
         verifier = open_verifier(name, JudgeContext(sandbox, Limits()))
         if missing := missing_tools(spec.language, name):
             pytest.skip(f"not installed: {', '.join(missing)}")
