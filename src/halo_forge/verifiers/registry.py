@@ -122,6 +122,10 @@ for _language in Language:
         for _name, _spec in import_module(f"halo_forge.verifiers.languages.{_language}").TOOLCHAINS.items():
             TOOLCHAINS.setdefault(_name, {})[_language] = _spec
 
+DEFAULT_JUDGES = {Language.PYTHON: "python"}  # the name of the verifier that ``auto`` uses for each language
+for _name, _specs in TOOLCHAINS.items():
+    DEFAULT_JUDGES = dict.fromkeys(_specs, _name) | DEFAULT_JUDGES  # the first toolchain of a language wins
+
 
 @functools.cache
 def all_tools() -> InstalledTools:
@@ -129,17 +133,13 @@ def all_tools() -> InstalledTools:
     return installed_tools(spec for specs in TOOLCHAINS.values() for spec in specs.values())
 
 
-def auto_verifier(context: JudgeContext) -> AutoVerifier:
-    """The verifier ``auto``. If several toolchains support a language, the first one judges it."""
-    by_language: dict[Language, Verifier] = {Language.PYTHON: PythonVerifier(context)}
-    for name, specs in TOOLCHAINS.items():
-        verifier = CompiledVerifier(name, specs, context)
-        by_language = {**dict.fromkeys(specs, verifier), **by_language}  # earlier entries win
-    return AutoVerifier(CustomVerifier(context, all_tools), by_language)
+def _auto_verifier(context: JudgeContext) -> AutoVerifier:
+    by_language = {language: VERIFIERS[name](context) for language, name in DEFAULT_JUDGES.items()}
+    return AutoVerifier(VERIFIERS[CUSTOM](context), by_language)
 
 
 VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
-    AUTO: auto_verifier,
+    AUTO: _auto_verifier,
     CUSTOM: lambda context: CustomVerifier(context, all_tools),
     "python": PythonVerifier,
     **{name: functools.partial(CompiledVerifier, name, specs) for name, specs in TOOLCHAINS.items()},
@@ -152,11 +152,6 @@ def check_frameworks(verifier: Verifier, problems: Iterable[Problem]) -> None:
         own = verifier.by_language[problem.language] if isinstance(verifier, AutoVerifier) else verifier
         if isinstance(own, CompiledVerifier) and problem.test_style is TestStyle.PROGRAM and problem.fault is None:
             own.toolchain_for_tests(problem)
-
-
-def default_judges(context: JudgeContext) -> dict[Language, str]:
-    """The name of the verifier that ``auto`` uses for each language."""
-    return {language: verifier.name for language, verifier in auto_verifier(context).by_language.items()}
 
 
 def with_language_of(name: str, problem: Problem) -> Problem:

@@ -22,7 +22,7 @@ from halo_forge.verifiers.caches import cached_files
 from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.languages import java, javascript
 from halo_forge.verifiers.python.shipped import install_prefix
-from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_judges
+from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, compiles_only
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, find_tool
 from support.judging import missing_tools
 
@@ -49,8 +49,8 @@ def test_every_tool_says_how_to_install_it(spec: CompiledLanguage) -> None:
         assert tool.install.startswith(("apt install ", "npm install -g "))
 
 
-def test_every_language_has_a_judge_a_name_and_a_tag(sandbox: Sandbox) -> None:
-    assert set(default_judges(JudgeContext(sandbox, Limits()))) == set(Language)
+def test_every_language_has_a_judge_a_name_and_a_tag() -> None:
+    assert set(DEFAULT_JUDGES) == set(Language)
     for language in Language:
         assert NAMES[language.value] is NAMES[language.info.extension] is language
         assert Language(language.value) is pickle.loads(pickle.dumps(language)) is language
@@ -65,9 +65,9 @@ def test_no_two_languages_share_a_name() -> None:
     assert one_by_one == said
 
 
-def test_the_default_compiler_of_c_is_gcc(sandbox: Sandbox) -> None:
-    judges = default_judges(JudgeContext(sandbox, Limits()))
-    assert (judges[Language.C], judges[Language.CPP], judges[Language.RUST]) == ("gcc", "gcc", "rustc")
+def test_the_default_compiler_of_c_is_gcc() -> None:
+    judges = [DEFAULT_JUDGES[language] for language in (Language.C, Language.CPP, Language.RUST)]
+    assert judges == ["gcc", "gcc", "rustc"]
 
 
 def test_what_can_not_be_run() -> None:

@@ -31,7 +31,7 @@ from halo_forge.tasks.registry import open_verifier
 from halo_forge.types.languages import Language
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier_names
+from halo_forge.verifiers.registry import AUTO, CUSTOM, DEFAULT_JUDGES, verifier_names
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")  # 12.2.0, or 21
 _MIN_LABEL_WIDTH = len("engine transformers")
@@ -58,7 +58,7 @@ def list_verifiers(_: Options) -> None:
             for check in checks:
                 tools = ", ".join(check.tools) if check.error is None else check.error
                 _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
-        judges = sorted(default_judges(local_judge.context).items())
+        judges = sorted(DEFAULT_JUDGES.items())
         _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
         _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
 
@@ -175,7 +175,6 @@ def _print_gaps(sandbox: FairSandbox) -> None:
 
 def _language_lines(context: JudgeContext) -> Iterator[DoctorLine]:
     """Yield a line for each language as soon as all of its verifiers have been tried."""
-    defaults = default_judges(context)
     pending_languages = {name: _languages_of(name, context) for name in _concrete_verifiers()}
     checks: dict[str, list[VerifierCheck]] = {name: [] for name in pending_languages}
     with ThreadPoolExecutor(default_workers()) as pool:
@@ -185,9 +184,9 @@ def _language_lines(context: JudgeContext) -> Iterator[DoctorLine]:
             checks[name] = future.result()
             # A language is finished when no pending verifier supports it.
             finished_languages = pending_languages.pop(name).difference(*pending_languages.values())
-            for language in sorted(finished_languages & defaults.keys()):
+            for language in sorted(finished_languages & DEFAULT_JUDGES.keys()):
                 language_checks = [check for check in chain(*checks.values()) if check.language == language]
-                yield _language_line(language, language_checks, defaults[language])
+                yield _language_line(language, language_checks, DEFAULT_JUDGES[language])
             for check in checks[name]:
                 if not check.language:  # a plug-in that can't be opened
                     yield DoctorLine(name, "", works=False, fix=check.error)

@@ -27,7 +27,6 @@ from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Language, Problem, Verdict
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
 from halo_forge.version import __version__
 
@@ -142,7 +141,7 @@ def report() -> NodeReport:
         return NodeReport(installed_version(), niceness, sandbox_error=str(error), tools={})
     tools = {}
     with local_judge:
-        for language in sorted(default_judges(local_judge.context)):
+        for language in sorted(Language):
             with suppress(ToolchainError):
                 tools[language] = dict(local_judge.verifier.prepare(frozenset({language})))
     return NodeReport(installed_version(), niceness, sandbox_error=None, tools=tools)
