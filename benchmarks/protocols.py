@@ -34,13 +34,13 @@ from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import load_problems
+from halo_forge.runs.judging import ProtocolVerifier
 from halo_forge.sandbox.bubblewrap import find_bwrap
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Problem, PromptStyle, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.verdict import judge
 
 REPLAYS = {"evalplus": "replay_evalplus.py", "lm-eval": "replay_lm_eval.py"}

@@ -6,7 +6,7 @@ import contextlib
 import platform
 import threading
 import time
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
@@ -28,12 +28,11 @@ from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
-from halo_forge.types import JSONObject, Sample, TestStyle, Turn
+from halo_forge.types import JSONObject, Language, Problem, Sample, TestStyle, Turn, Verdict
 from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, JudgeConfig
-from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.registry import (
     AUTO,
     CUSTOM,
@@ -47,6 +46,26 @@ from halo_forge.version import __version__
 if TYPE_CHECKING:
     from halo_forge.judge.cluster.dispatch import ClusterVerifier
     from halo_forge.judge.cluster.episodes import NodeHosts
+
+
+class ProtocolVerifier:
+    """For ``--protocol``: extracts each program as another harness would, and has `verifier` judge it as it is."""
+
+    def __init__(self, verifier: Verifier, protocol: HarnessProtocol) -> None:
+        self.name = verifier.name
+        self.languages = verifier.languages
+        self.verifier = verifier
+        self.protocol = protocol
+
+    def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
+        return self.verifier.prepare(languages)
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        return self.verifier.verify(problem, self.protocol.judged(problem, sample))
+
+    def digest(self, problem: Problem, sample: Sample) -> str | None:
+        """A digest of the program that the protocol extracts from a sample; ``None`` if there is no program."""
+        return program_digest(problem, self.protocol.judged(problem, sample))
 
 
 class RemainingWork(NamedTuple):
