@@ -1,6 +1,6 @@
 """Finds the test framework for which a problem's tests are written."""
 
-from halo_forge.types import Language, Problem, TestStyle
+from halo_forge.types import Language, Problem
 from halo_forge.verifiers.frameworks import cpp, java, javascript
 from halo_forge.verifiers.frameworks.base import TestFramework
 
@@ -13,7 +13,5 @@ FRAMEWORKS = {
 
 
 def frameworks_of(problem: Problem) -> list[TestFramework]:
-    """The frameworks that can run a problem's tests, the best one first. A plain program has none."""
-    if problem.test_style is not TestStyle.PROGRAM:
-        return []
+    """The frameworks that can run a problem's `TestStyle.PROGRAM` tests, the best one first. Plain tests have none."""
     return [framework for framework in FRAMEWORKS.get(problem.language, ()) if framework.recognises(str(problem.tests))]
