@@ -189,9 +189,8 @@ class Toolchain:
         return {name: self._format(value, names, limits) for name, value in env.items()}
 
     def _format(self, text: str, names: SourceNames, limits: ResourceLimits) -> str:
-        tools = {name: str(path) for name, path in self.tools.items()}
         heap_mb = max(_MIN_HEAP_MB, limits.memory_mb - self.spec.non_heap_mb)
-        return text.format(**tools, source=names.source, main=names.main, heap_mb=heap_mb, warm=self.warm)
+        return text.format(**self.tools, source=names.source, main=names.main, heap_mb=heap_mb, warm=self.warm)
 
 
 def literal(text: str) -> str:
