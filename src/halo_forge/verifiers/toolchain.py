@@ -256,7 +256,7 @@ def c_library() -> str:
     version = (os.confstr(name) if name in os.confstr_names else None) or ""
     libc_file = ""
     with suppress(OSError):
-        lines = Path("/proc/self/maps").read_text().splitlines()
+        lines = Path("/proc/self/maps").read_text(errors="surrogateescape").splitlines()
         paths = {line.split(maxsplit=5)[-1].removesuffix(" (deleted)") for line in lines}  # updated since it was loaded
         for path in sorted(path for path in paths if Path(path).name.startswith("libc.so.")):
             status = os.stat(path)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import mmap
 import os
 import pickle
 import re
@@ -23,7 +24,7 @@ from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.languages import java, javascript
 from halo_forge.verifiers.python.shipped import install_prefix
 from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, compiles_only
-from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, find_tool
+from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, c_library, find_tool
 from support.judging import missing_tools
 
 SPECS = [
@@ -68,6 +69,13 @@ def test_no_two_languages_share_a_name() -> None:
 def test_the_default_compiler_of_c_is_gcc() -> None:
     judges = [DEFAULT_JUDGES[language] for language in (Language.C, Language.CPP, Language.RUST)]
     assert judges == ["gcc", "gcc", "rustc"]
+
+
+def test_the_c_library_is_found_beside_a_mapped_file_whose_name_is_not_utf8(tmp_path: Path) -> None:
+    expected, path = c_library(), tmp_path / os.fsdecode(b"caf\xe9.so")
+    path.write_bytes(b"x")
+    with path.open("r+b") as file, mmap.mmap(file.fileno(), 0):
+        assert c_library() == expected
 
 
 def test_what_can_not_be_run() -> None:
