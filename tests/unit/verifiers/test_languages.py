@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import mmap
 import os
 import pickle
 import re
@@ -22,11 +23,13 @@ from halo_forge.verifiers.caches import cached_files
 from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.languages import java, javascript
 from halo_forge.verifiers.python.shipped import install_prefix
-from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_judges
-from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, find_tool
+from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, compiles_only
+from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, c_library, find_tool
 from support.judging import missing_tools
 
-SPECS = [pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs]
+SPECS = [
+    pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs.values()
+]
 LIMITS = ResourceLimits(cpu_s=1, memory_mb=1, output_bytes=1, file_mb=1, tmp_mb=1, processes=1)
 
 
@@ -47,8 +50,8 @@ def test_every_tool_says_how_to_install_it(spec: CompiledLanguage) -> None:
         assert tool.install.startswith(("apt install ", "npm install -g "))
 
 
-def test_every_language_has_a_judge_a_name_and_a_tag(sandbox: Sandbox) -> None:
-    assert set(default_judges(JudgeContext(sandbox, Limits()))) == set(Language)
+def test_every_language_has_a_judge_a_name_and_a_tag() -> None:
+    assert set(DEFAULT_JUDGES) == set(Language)
     for language in Language:
         assert NAMES[language.value] is NAMES[language.info.extension] is language
         assert Language(language.value) is pickle.loads(pickle.dumps(language)) is language
@@ -63,9 +66,16 @@ def test_no_two_languages_share_a_name() -> None:
     assert one_by_one == said
 
 
-def test_the_default_compiler_of_c_is_gcc(sandbox: Sandbox) -> None:
-    judges = default_judges(JudgeContext(sandbox, Limits()))
-    assert (judges[Language.C], judges[Language.CPP], judges[Language.RUST]) == ("gcc", "gcc", "rustc")
+def test_the_default_compiler_of_c_is_gcc() -> None:
+    judges = [DEFAULT_JUDGES[language] for language in (Language.C, Language.CPP, Language.RUST)]
+    assert judges == ["gcc", "gcc", "rustc"]
+
+
+def test_the_c_library_is_found_beside_a_mapped_file_whose_name_is_not_utf8(tmp_path: Path) -> None:
+    expected, path = c_library(), tmp_path / os.fsdecode(b"caf\xe9.so")
+    path.write_bytes(b"x")
+    with path.open("r+b") as file, mmap.mmap(file.fileno(), 0):
+        assert c_library() == expected
 
 
 def test_what_can_not_be_run() -> None:
@@ -226,7 +236,7 @@ class TestWarm:
     @pytest.mark.slow
     def test_verdicts_do_not_depend_on_it(self, name: str, tmp_path: Path, sandbox: Sandbox) -> None:
         (tmp_path / "halo-forge").write_text("a file in the way")
-        (spec,) = TOOLCHAINS[name]
+        (spec,) = TOOLCHAINS[name].values()
         verifier = open_verifier(name, JudgeContext(sandbox, Limits()))
         if missing := missing_tools(spec.language, name):
             pytest.skip(f"not installed: {', '.join(missing)}")
