@@ -25,7 +25,6 @@ from halo_forge.tasks.opening import open_judge
 from halo_forge.types import Execution, KilledBy, Language, LimitOverrides, Problem
 from halo_forge.verifiers.compiled import CompiledVerifier, CompileError, run_command, run_limits
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.python.shipped import ARCHIVE
 from halo_forge.verifiers.registry import AutoVerifier
 
 _MAX_CACHED_BUILDS = 64  # each takes up to a few megabytes
@@ -189,15 +188,8 @@ class ProgramRunner:
             return Command(
                 (str(python.executable), "-s", _MAIN), limits, files, read_only=python.read_only, env=python.env
             )
-        return Command(
-            argv=(*python.zygote.replaces, "run", RESULT_FD, _MAIN, _PREAMBLE),
-            limits=limits,
-            files={ARCHIVE: python.archive, _MAIN: source, _PREAMBLE: b""},
-            wants_result=True,
-            read_only=python.read_only,
-            env=python.env,
-            zygote=python.zygote,
-        )
+        command = python.command(("run", RESULT_FD, _MAIN, _PREAMBLE), limits, python.zygote)
+        return replace(command, files={**command.files, _MAIN: source, _PREAMBLE: b""})
 
 
 def fetched_files(execution: Execution) -> dict[str, bytes]:

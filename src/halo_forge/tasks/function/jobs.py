@@ -22,7 +22,6 @@ from halo_forge.types import Execution, JSONObject
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter
-from halo_forge.verifiers.python.shipped import ARCHIVE, START
 
 # tests/…, test_a.py, a_test.py, tests.py, conftest.py
 _TEST_FILE = re.compile(r"(?:^|/)(?:tests?/|(?:test_[^/]*|[^/]*_test|tests|conftest)\.py$)")
@@ -58,16 +57,11 @@ class Checkout:
         """The command for a job on the whole tree, or on the `project` of a problem."""
         files = tree_archive(self.tree) if project is None else archive(project, {})
         mounts = self.originals.mounts(() if project is None else project.editable)
-        return Command(
-            argv=(str(self.python.executable), "-s", "-c", START, "repository", job, PAYLOAD_FD, RESULT_FD),
-            limits=limits,
-            files={ARCHIVE: self.python.archive},
-            payload=json.dumps({**payload, "roots": self.roots}).encode() + b"\n" + files,
-            wants_result=True,
-            read_only=mounts.read_only,
-            hidden=mounts.hidden,
-            env={**self.python.env, "PYTHONDONTWRITEBYTECODE": "1"},
-        )
+        header = json.dumps({**payload, "roots": self.roots}).encode()
+        arguments = ("repository", job, PAYLOAD_FD, RESULT_FD)
+        command = self.python.command(arguments, limits, zygote=None, payload=header + b"\n" + files)
+        env = {**command.env, "PYTHONDONTWRITEBYTECODE": "1"}
+        return replace(command, read_only=mounts.read_only, hidden=mounts.hidden, env=env)
 
 
 def require_pytest(python: Interpreter) -> None:

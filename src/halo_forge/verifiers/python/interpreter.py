@@ -20,7 +20,7 @@ from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from halo_forge.errors import ToolchainError, last_line, quote_path
-from halo_forge.sandbox.base import CONTROL_FD, Command, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
 from halo_forge.verifiers.python import describe
@@ -77,6 +77,21 @@ class Interpreter:
     def compiler(self) -> Zygote:
         """The prestarted process that can compile suites, and has unittest. Most solutions need not pay for these."""
         return self._zygote("syntax", "unittest_suite")
+
+    def command(
+        self, arguments: Iterable[str], limits: ResourceLimits, zygote: Zygote | None, payload: bytes | None = None
+    ) -> Command:
+        """The command that starts one of halo-forge's programs with the `arguments` that `inside.entry` lists."""
+        return Command(
+            argv=(*self.zygote.replaces, *arguments),
+            read_only=self.read_only,
+            env=self.env,
+            limits=limits,
+            files={ARCHIVE: self.archive},
+            payload=payload,
+            wants_result=True,
+            zygote=zygote,
+        )
 
     def _zygote(self, *modules: str) -> Zygote:
         python = (str(self.executable), "-s", "-c")  # import nothing from the user's home

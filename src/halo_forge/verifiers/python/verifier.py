@@ -21,7 +21,7 @@ from importlib.metadata import PackageNotFoundError, version
 from halo_forge._util.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
-from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
 from halo_forge.types import (
     Case,
     Execution,
@@ -42,7 +42,7 @@ from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.python.batches import PARSED, run_in_batches
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
-from halo_forge.verifiers.python.shipped import ARCHIVE, pytest_packages
+from halo_forge.verifiers.python.shipped import pytest_packages
 from halo_forge.verifiers.python.suites import compile_suite, framework_of, skip_asserts, suite_fields
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 
@@ -183,7 +183,7 @@ class PythonVerifier:
         if problem.in_process and framework is Framework.UNITTEST:
             zygote = self._python.compiler
         arguments = ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD)
-        command = self._command(arguments, limits, zygote, payload=json.dumps(payload).encode() + b"\n" + attachment)
+        command = self._python.command(arguments, limits, zygote, json.dumps(payload).encode() + b"\n" + attachment)
         # One tester can serve many samples (`inside.serving`).
         if bytecode and is_repeatable and not problem.in_process:
             command = replace(command, uses_server=True)
@@ -195,7 +195,7 @@ class PythonVerifier:
         payload = json.dumps(suite_fields(*parts)).encode()
         arguments, limits = ("compile", PAYLOAD_FD, RESULT_FD), self._context.compile_limits()
         try:
-            compiled = self._run(self._command(arguments, limits, self._python.compiler, payload))
+            compiled = self._run(self._python.command(arguments, limits, self._python.compiler, payload))
         except JudgeError:
             return b""
         return compiled.result if compiled.exit_code == 0 else b""
@@ -218,7 +218,7 @@ class PythonVerifier:
         """The command that runs `source` as a program, or that only parses it if `mode` is ``parse``."""
         files = {"main.py": source.encode("utf-8", "surrogatepass"), _PREAMBLE_FILE: (problem.preamble or "").encode()}
         arguments = (mode, RESULT_FD, "main.py", _PREAMBLE_FILE)
-        command = self._command(arguments, self._limits(problem, source), self._zygote)
+        command = self._python.command(arguments, self._limits(problem, source), self._zygote)
         return replace(command, files={**command.files, **files})
 
     def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
@@ -250,20 +250,6 @@ class PythonVerifier:
     def _limits(self, problem: Problem, source: str) -> ResourceLimits:
         # Installed packages often start threads or reserve unused memory, so with them the address space is unlimited.
         return self._context.run_limits(problem, source, address_space=self._python.packages is None)
-
-    def _command(
-        self, arguments: tuple[str, ...], limits: ResourceLimits, zygote: Zygote | None, payload: bytes | None = None
-    ) -> Command:
-        return Command(
-            argv=(*self._zygote.replaces, *arguments),
-            read_only=self._python.read_only,
-            env=self._python.env,
-            limits=limits,
-            files={ARCHIVE: self._python.archive},
-            payload=payload,
-            wants_result=True,
-            zygote=zygote,
-        )
 
     def _run(self, command: Command) -> Execution:
         execution = self._context.run(command)
