@@ -184,17 +184,8 @@ def _mount_paths(executable: Path, prefixes: Iterable[str], directories: Iterabl
 
 def _symlinks_followed(path: Path) -> Iterator[Path]:
     """Each symbolic link that is passed while the absolute `path` is resolved, such as ``env/bin/python``."""
-    current, names = Path("/"), list(path.parts[1:])
-    while names:
-        name = names.pop(0)
-        if name == "..":
-            current = current.parent
-        elif (current / name).is_symlink():
-            yield current / name
-            target = (current / name).readlink()
-            if target.is_absolute():
-                current, names = Path("/"), [*target.parts[1:], *names]
-            else:
-                names = [*target.parts, *names]
-        else:
-            current /= name
+    for step in (*reversed(path.parents), path):
+        if step.is_symlink():
+            link = step.parent.resolve() / step.name
+            yield link
+            yield from _symlinks_followed(link.parent / link.readlink())
