@@ -15,17 +15,13 @@ import marshal
 import os
 import re
 import sys
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any
+from typing import Any
 
 OLDEST = (3, 9)
 _EMPTY_PYC_HEADER = bytes(12)  # the rest of a .pyc header, all zeros; see `halo_forge.sandbox.zygote.archive`
 
 
-def _describe(sources: Mapping[str, str]) -> dict[str, Any]:
+def _describe(sources: dict[str, str]) -> dict[str, Any]:
     import site
     from importlib.metadata import distributions
 
