@@ -16,11 +16,12 @@ SOURCES = Path(halo_forge.__file__).parents[1]
 WITHOUT_PYTEST = """
 import sys
 sys.path.insert(0, sys.argv[1])
+from halo_forge.errors import JudgeError
 from halo_forge.verifiers.python.shipped import pytest_packages
 try:
     pytest_packages()
-except ModuleNotFoundError as error:
-    print(error.name)
+except JudgeError as error:
+    print(error)
 """
 
 
@@ -46,4 +47,4 @@ def test_without_pytest_nothing_is_sent() -> None:
     """An interpreter with no installed packages at all."""
     command = (sys.executable, "-I", "-S", "-c", WITHOUT_PYTEST, SOURCES)
     answer = subprocess.run(command, capture_output=True, text=True, check=True)
-    assert answer.stdout == "pytest\n"
+    assert answer.stdout.startswith("the tests need pytest, which is not installed; run: ")

@@ -18,7 +18,7 @@ from importlib import resources
 from importlib.machinery import SourceFileLoader
 from pathlib import Path, PurePath
 
-from halo_forge.errors import ToolchainError
+from halo_forge.errors import JudgeError, ToolchainError, pip_install
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.zygote.archive import ZYGOTE, ZYGOTE_PACKAGE, bytecode, zipped
 from halo_forge.verifiers import inside
@@ -81,7 +81,7 @@ def sources() -> dict[str, str]:
 def pytest_packages() -> bytes:
     """pytest and its dependencies for `inside.packages`: a marshalled mapping from module name to path and bytecode."""
     if importlib.util.find_spec("pytest") is None:
-        raise ModuleNotFoundError("no module named 'pytest'", name="pytest")
+        raise JudgeError(f"the tests need pytest, which is not installed; run: {pip_install('halo-forge[pytest]')}")
     modules = {}
     for package in _PYTEST_PACKAGES:
         for path, file in _package_files(package):

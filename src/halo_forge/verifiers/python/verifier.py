@@ -20,7 +20,7 @@ from importlib.metadata import PackageNotFoundError, version
 
 from halo_forge._util.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
-from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
+from halo_forge.errors import JudgeError, ToolchainError, last_line
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
 from halo_forge.types import (
     Case,
@@ -202,17 +202,12 @@ class PythonVerifier:
 
     def _pytest_attachment(self) -> bytes:
         """The packed pytest to send to the tester; empty if pytest is installed in the ``--python`` environment."""
-        if self._python.packages is not None:
-            if "pytest" not in self._python.packages:
-                install = f"{self._python.executable} -m pip install pytest"
-                raise JudgeError(f"the tests need pytest, which is not installed; run: {install}")
-            return b""
-        try:
+        if self._python.packages is None:
             return pytest_packages()
-        except ModuleNotFoundError as error:
-            raise JudgeError(
-                f"the tests need {error.name}, which is not installed; run: {pip_install('halo-forge[pytest]')}"
-            ) from error
+        if "pytest" not in self._python.packages:
+            install = f"{self._python.executable} -m pip install pytest"
+            raise JudgeError(f"the tests need pytest, which is not installed; run: {install}")
+        return b""
 
     def program_command(self, problem: Problem, source: str, mode: str = "run") -> Command:
         """The command that runs `source` as a program, or that only parses it if `mode` is ``parse``."""
