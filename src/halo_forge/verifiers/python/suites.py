@@ -12,6 +12,7 @@ import warnings
 from halo_forge._util.lru import LruCache
 from halo_forge.types import Framework, JSONObject
 from halo_forge.verifiers.inside.lending import TESTS_MODULE
+from halo_forge.verifiers.inside.source import UNPARSABLE
 from halo_forge.verifiers.inside.suite import AssertionSuite
 from halo_forge.verifiers.inside.syntax import (
     call_source,
@@ -39,7 +40,7 @@ def framework_of(tests: str, candidate: str | None) -> Framework:
         return Framework.ASSERTS
     try:
         tree = ast.parse(tests, "/tests.py")
-    except (SyntaxError, ValueError, RecursionError, MemoryError):  # the tester reports it
+    except UNPARSABLE:  # the tester reports it
         return Framework.ASSERTS
     uncalled = [test for test in uncalled_tests(tree, nodes_of(tree)) if test.name != candidate]
     if has_tests(tree):  # the suite already runs tests, so a function with parameters is probably an unused helper
@@ -62,12 +63,11 @@ class _InspectedSuite(AssertionSuite):
     """A suite that is compiled on the host, and notes whether it is free of lasting side effects."""
 
     def __init__(self, payload: JSONObject, directories: tuple[str, ...]) -> None:
-        self.is_repeatable = True
         self.directories = directories
         super().__init__(payload, TESTS_MODULE)
 
     def inspect_nodes(self, nodes: list[ast.AST]) -> None:
-        self.is_repeatable &= is_repeatable(nodes)
+        self.is_repeatable = is_repeatable(nodes)
 
 
 def suite_fields(tests: str | None, prompt: str | None, entry_point: str | None, preamble: str | None) -> JSONObject:
