@@ -5,7 +5,6 @@ Source: Mike Mirzayanov's testlib (MIT), version 0.9.45.
 
 from __future__ import annotations
 
-import functools
 import hashlib
 import os
 from pathlib import Path
@@ -28,15 +27,10 @@ def header() -> bytes:
     if env_value := os.environ.get(VARIABLE):
         path = Path(env_value).expanduser()
         try:
-            return _read(path / NAME if path.is_dir() else path)
+            return (path / NAME if path.is_dir() else path).read_bytes()
         except OSError as error:
             raise ToolchainError(f"{VARIABLE} names {quote_path(env_value)}: {error.strerror}; name {NAME}") from error
-    return _read(cached_directory("testlib", SHA256, _fetch, lambda _, error: _download_error(error)) / NAME)
-
-
-@functools.cache
-def _read(path: Path) -> bytes:
-    return path.read_bytes()
+    return (cached_directory("testlib", SHA256, _fetch, lambda _, error: _download_error(error)) / NAME).read_bytes()
 
 
 def _fetch(directory: Path) -> None:
