@@ -141,15 +141,11 @@ class ProgramParts:
             return function, f"\n{lexer.class_end}" * outer_count
 
         ends = [end]  # the end of the function, of each block around it from the innermost outwards, and of the file
-        for brace in lexer.braces(text):
-            if brace.offset > end and not brace.opens and brace.depth == outer_count - len(ends):
-                ends.append(brace.offset)
-        end_count = 1 + outer_count + 1
-        ends += [len(text)] * (end_count - len(ends))  # blocks that are never closed end with the text
+        for depth in reversed(range(-1, outer_count)):  # a block that is never closed ends with the text
+            ends.append(lexer.end_of_block(text, ends[-1], depth) or len(text))
         # The declarations that follow the function, for each enclosing block from the innermost outwards.
         trailing_declarations = [
-            list(filterfalse(is_main, declarations(text[start + 1 : stop], lexer)))
-            for start, stop in pairwise(ends[:end_count])
+            list(filterfalse(is_main, declarations(text[start + 1 : stop], lexer))) for start, stop in pairwise(ends)
         ]
         defined_by_tests = {name for declaration in declarations(tests, lexer) for name in declaration.names}
         used = identifiers(text[: end + 1], lexer) | (identifiers(tests, lexer) - defined_by_tests)
