@@ -11,16 +11,8 @@ cut, and an answer may also be a complete function.
 A model without a stop sequence keeps writing after the function. From that text only the declarations that the function
 or the tests need are kept: helpers, types and constants. The rest, complete or not, is neither compiled nor run.
 
-The solution and its tests run in one process here. A pass is therefore less reliable than one from output that is
-compared outside, or from a suite in a separate process (Python).
-
-A program passes only if it exits with status 0 and prints a secret marker after the tests have returned. The marker is
-new for every run, and the code that prints it has a name that can't be guessed. A program that ends early does not
-pass, whether by ``exit(0)``, during start-up or by unwinding the stack. The solution's macros are undefined before the
-tests, assertions are the language's own, and a ``main`` of the solution is not the one that runs.
-
-Limits: a solution can forge a pass if it searches its own memory or file for the marker, tries answers in copies of its
-process, or redefines what the tests use (equality, names of the library).
+The solution and its tests run in one process here, so a program has to print a secret marker after the tests have
+returned. docs/reference/forged-passes.md says what that prevents, and how a pass can still be forged.
 """
 
 from __future__ import annotations
