@@ -45,11 +45,9 @@ class ClassSyntax:
 def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, str]:
     """The joined source with the tests' ``main`` renamed, the qualified name of that function, and its header."""
     lexer = syntax.lexer
-    parts = parts.normalized(lexer)
-    definition = _definition(parts)
+    parts = _without_own_tests(parts.normalized(lexer), syntax)
     if not parts.is_completion:
-        answer = _without_own_tests(parts.answer, syntax, definition)
-        parts = replace(parts, answer=lexer.remove_function(answer, syntax.main))
+        parts = replace(parts, answer=lexer.remove_function(parts.answer, syntax.main))
 
     # The imports of the tests move to the top of the source.
     _, tests = split_tests(parts.tests)
@@ -65,16 +63,14 @@ def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, st
     new_name = parts.secret_name("HaloForgeTests")
     tests = tests[:start] + _public_header(header, syntax, new_name) + tests[brace:]
 
-    source = imports + _with_tests(parts, syntax, definition, tests)
+    source = imports + _with_tests(parts, syntax, tests)
     return source, _qualified_name(source, new_name, lexer), header
 
 
 def answer_alone(parts: ProgramParts, syntax: ClassSyntax) -> str:
     """The answer as a file of its own. Its ``main`` stays, because tests may call it."""
-    parts, definition = parts.normalized(syntax.lexer), _definition(parts)
-    if not parts.is_completion:
-        parts = replace(parts, answer=_without_own_tests(parts.answer, syntax, definition))
-    return _with_tests(parts, syntax, definition, tests="")
+    parts = _without_own_tests(parts.normalized(syntax.lexer), syntax)
+    return _with_tests(parts, syntax, tests="")
 
 
 def _definition(parts: ProgramParts) -> re.Pattern[str] | None:
@@ -82,9 +78,11 @@ def _definition(parts: ProgramParts) -> re.Pattern[str] | None:
     return re.compile(_FUNCTION_TEMPLATE.format(name=re.escape(parts.entry_point))) if parts.entry_point else None
 
 
-def _without_own_tests(answer: str, syntax: ClassSyntax, definition: re.Pattern[str] | None) -> str:
-    """The answer without its test classes. A class with the function under test always stays."""
-    lexer = syntax.lexer
+def _without_own_tests(parts: ProgramParts, syntax: ClassSyntax) -> ProgramParts:
+    """The parts without the test classes of a complete answer. A class with the function under test always stays."""
+    if parts.is_completion:
+        return parts
+    lexer, definition = syntax.lexer, _definition(parts)
 
     def is_own_test(declaration: Declaration) -> bool:
         code = lexer.mask_literals(declaration.text)
@@ -92,7 +90,7 @@ def _without_own_tests(answer: str, syntax: ClassSyntax, definition: re.Pattern[
             return False
         return definition is None or definition.search(code) is None
 
-    return remove_declarations(answer, lexer, is_own_test)
+    return replace(parts, answer=remove_declarations(parts.answer, lexer, is_own_test))
 
 
 def _public_header(header: str, syntax: ClassSyntax, new_name: str) -> str:
@@ -111,7 +109,7 @@ def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
     return f"{qualified_class}.{function}"
 
 
-def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
+def _with_tests(parts: ProgramParts, syntax: ClassSyntax, tests: str) -> str:
     """The answer with the tests: one part of them `inside` its class, at the end, and the rest `outside`, after it."""
     lexer = syntax.lexer
     answer = parts.answer
@@ -119,7 +117,7 @@ def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern
     if parts.is_completion:
         function, end = parts.complete_function(lexer)
         return f"{function}\n{inside}{end}\n{outside}"
-    end_of_class = _end_of_class(answer, definition, lexer)
+    end_of_class = _end_of_class(answer, _definition(parts), lexer)
     if end_of_class is None:  # the answer is a function without a class, so wrap it in the prompt's class
         open_blocks = lexer.open_braces(parts.prompt)[:-1]  # without the brace of the prompt's function
         head = parts.prompt[: open_blocks[-1] + 1] if open_blocks else ""
