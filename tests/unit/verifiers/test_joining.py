@@ -10,7 +10,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, rename_duplicates
 from halo_forge.verifiers.joining.braces import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
 from halo_forge.verifiers.joining.declarations import declarations
-from halo_forge.verifiers.languages import c, go, rust
+from halo_forge.verifiers.languages import c, go, java, rust
 
 MARKER = "a" * 32
 
@@ -56,6 +56,14 @@ def test_blocks_around_a_function_are_closed_with_what_it_needs_of_them() -> Non
     inner, outer = ProgramParts(prompt, answer, True, "", "f", MARKER).complete_function(CSHARP)
     assert " ".join(inner.removeprefix(prompt).split()) == "return g() + D.h(); } int g() { return 1; }"
     assert " ".join(outer.split()) == "} class D { } }"
+
+
+def test_a_long_comment_does_not_make_a_function_a_class() -> None:
+    comment = "/** " + "It adds. " * 200 + "We record the sum. */\n"
+    tests = "public static void main(String[] a) { assert f() == 1; } }"
+    parts = ProgramParts("class P {\nstatic int f() {\n", "static int f() { return 1; }", False, tests, "f", MARKER)
+    commented = java.JAVA.tests.join(replace(parts, answer=comment + parts.answer))
+    assert commented.source.replace(comment, "") == java.JAVA.tests.join(parts).source
 
 
 def test_names_in_strings_and_members_are_not_told_apart() -> None:

@@ -84,6 +84,7 @@ def test_what_can_not_be_run() -> None:
         ("// public class No {}\n/* public class No {} */ public final class Yes {}", ("Yes.java", "Yes")),
         ('class A { String s = "} public class No {"; char c = \'{\'; } public enum E { X }', ("E.java", "E")),
         ('class A { String s = """\n } public class No { "" \\""" """; }\npublic record R() {}', ("R.java", "R")),
+        ("class A {} public /* final */ class B {}", ("B.java", "B")),
         ("public abstract sealed interface Shape permits A {} final class A {}", ("Shape.java", "Shape")),
         ("class Out { public static class In { public static void main(String[] a) {} } }", ("Out.java", "Out")),
         ("@Deprecated(since = \"public class No\") public class Größe {}", ("Größe.java", "Größe")),

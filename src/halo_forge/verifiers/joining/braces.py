@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 _COMMENT = r"//[^\n]*|/\*.*?(?:\*/|\Z)"
-_STRING = r'"(?:[^"\\\n]|\\.)*"?'
-_CHARACTER = r"'(?:[^'\\\n]|\\.)*'?"
+_STRING = r'"(?>[^"\\\n]|\\.)*+"?'
+_CHARACTER = r"'(?>[^'\\\n]|\\.)*+'?"
 _NUMBER = r"(?<!\w)\d[\w.]*(?:'[\w.]+)*"  # includes digit separators, which must not be read as character literals
 # The ``${}`` in a template literal may contain further template literals.
 _TEMPLATE = r"`(?>[^`\\]|\\.)*+`"
@@ -129,6 +129,6 @@ RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?(?:"\1|\Z)', _STRING, r"'(?:[^'\\\n]|\\[^\
 # Allows multi-line strings, so use it only for code that compiles: an unclosed quote would hide all that follows.
 VALID_RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?"\1', r'"(?:[^"\\]|\\.)*+"', r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
 GO = Lexer(_COMMENT, r"`[^`]*(?:`|\Z)", _STRING, _CHARACTER, newline_ends=True)
-JAVA = Lexer(_COMMENT, r'"""(?:[^\\]|\\.)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
+JAVA = Lexer(_COMMENT, r'"""[^\\]*?(?:\\.[^\\]*?)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
 CSHARP = Lexer(_COMMENT, r'\$?@\$?"(?:[^"]|"")*(?:"|\Z)', _STRING, _CHARACTER, type_before_name=True)
 JAVASCRIPT = Lexer(_COMMENT, _NESTED_TEMPLATE, _REGEX, _STRING, _CHARACTER, newline_ends=True)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, prompt_imports, rename_duplicates, split_tests
-from halo_forge.verifiers.joining.braces import Lexer
+from halo_forge.verifiers.joining.braces import Brace, Lexer
 from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
 
 # Both match a text that ends with the header of a block, such as "class A extends B ". The group is its name.
@@ -21,7 +21,6 @@ _BLOCK_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace
 _FUNCTION_TEMPLATE = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
 _ACCESS_MODIFIER = re.compile(r"\b(?:public|internal)\b")
 _MAX_HEADER_CHARS = 1000
-_COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.S)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,8 +102,8 @@ def _public_header(header: str, syntax: ClassSyntax, new_name: str) -> str:
 
 def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
     """The dotted name of a function, such as ``Namespace.Class.function``."""
-    braces = lexer.open_braces(source[: source.index(function)])
-    blocks = (_match_block_header(_BLOCK_HEADER, source, offset) for offset in braces)
+    code = lexer.mask_literals(source[: source.index(function)])
+    blocks = (_match_block_header(_BLOCK_HEADER, code, offset) for offset in lexer.open_braces(code))
     qualified_class = ".".join(block[1] for block in blocks if block is not None)
     return f"{qualified_class}.{function}"
 
@@ -147,21 +146,21 @@ def _split_at_class_end(tests: str, lexer: Lexer) -> tuple[str, str]:
 
 def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -> int | None:
     """The end of the outermost class that contains the `definition`, or else of the last class."""
-    open_blocks: list[tuple[int, bool]] = []  # for each open block: where it starts, and whether it is a class
+    code = lexer.mask_literals(text)
+    opening: Brace | None = None  # of the outermost class that is open
     end = None
-    for brace in lexer.braces(text):
-        if brace.opens:
-            open_blocks.append((brace.offset, _match_block_header(_TYPE_HEADER, text, brace.offset) is not None))
-            continue
-        start, is_class = open_blocks.pop() if open_blocks else (0, False)
-        is_outermost_class = is_class and not any(outer_is_class for _, outer_is_class in open_blocks)
-        if is_outermost_class:
+    for brace in lexer.braces(code):
+        if opening is None:
+            if brace.opens and _match_block_header(_TYPE_HEADER, code, brace.offset):
+                opening = brace
+        elif brace.depth == opening.depth:
             end = brace.offset
-            if definition is not None and definition.search(text, start, end):
+            if definition is not None and definition.search(text, opening.offset, end):
                 return end
+            opening = None
     return end
 
 
-def _match_block_header(pattern: re.Pattern[str], text: str, offset: int) -> re.Match[str] | None:
-    """The match of `pattern` in the text before the block that starts at `offset`, without comments."""
-    return pattern.match(_COMMENT.sub(" ", text[max(0, offset - _MAX_HEADER_CHARS) : offset]))
+def _match_block_header(pattern: re.Pattern[str], code: str, offset: int) -> re.Match[str] | None:
+    """The match of `pattern` before the block that starts at `offset`. `code` has no comments and strings."""
+    return pattern.match(code[max(0, offset - _MAX_HEADER_CHARS) : offset])

@@ -15,16 +15,12 @@ from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import javatuples
 from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
-# Matches comments and literals (to skip them), and package, type, main and braces. The patterns for strings are
-# unrolled and the number of modifiers is limited, because a source may be megabytes of the same word.
+# Matches package, type, main and braces. The modifiers are limited, because a source may be megabytes of the same word.
 _TOKEN = re.compile(
-    r'//[^\n]*|/\*.*?(?:\*/|\Z)|"""[^\\]*?(?:\\.[^\\]*?)*?(?:"""|\Z)'
-    r'|"[^"\\\n]*+(?:\\.[^"\\\n]*+)*"?|\'[^\'\\\n]*+(?:\\.[^\'\\\n]*+)*\'?'
-    r"|(?P<package>\bpackage\s+(?P<path>[\w.]+)\s*;)"
+    r"(?P<package>\bpackage\s+(?P<path>[\w.]+)\s*;)"
     r"|(?P<type>(?P<public>\bpublic\s+)?(?:(?:abstract|final|sealed|non-sealed|strictfp|static)\s+){0,7}"
     r"\b(?:class|interface|enum|record)\s+(?P<name>\w+))"
-    r"|(?P<main>\bvoid\s+main\s*\()|(?P<brace>[{}])",
-    re.S,
+    r"|(?P<main>\bvoid\s+main\s*\()|(?P<brace>[{}])"
 )
 
 
@@ -33,7 +29,7 @@ def names_of(source: str) -> SourceNames:
     package = public_class = first_class = current_class = ""
     with_main: list[str] = []
     depth = 0
-    for token in _TOKEN.finditer(source):
+    for token in _TOKEN.finditer(LEXER.mask_literals(source)):
         if token["brace"]:
             depth += 1 if token["brace"] == "{" else -1
         elif token["package"] and not depth:
