@@ -43,16 +43,14 @@ _FUNCTION = re.compile(r"\bfunction[\s*]+([\w$]+)|([\w$]+)\s*=\s*(?:async\b|func
 _OWN_TEST = re.compile(r"\s*(?:describe|it|test)(?:\.\w+)*\s*\(")
 
 
-def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
+def join_script(parts: ProgramParts, file_name: str, declaration: str = "") -> Program:
     """The complete script, with the tests in a separate block so that their names do not clash with the answer's.
 
     The tests' ``require`` is copied to a constant, because ``eval`` can hide a global variable. The constant is on the
     answer's first line, so that line numbers do not change.
 
-    `declaration` is TypeScript's declaration of the global variable, with ``{name}`` for its name.
-
-    Returns:
-        The script, and the secret name of the global variable that holds the tests' own ``require``.
+    ``require`` comes from a global variable, whose secret name the launcher of `run_tests` gets as ``{main}``.
+    `declaration` is TypeScript's declaration of that variable, with ``{name}`` for its name.
     """
     name, require, ending = map(parts.secret_name, ("halo_forge_handed", "halo_forge_require", "halo_forge_ending"))
     answer, tests = answer_and_tests(parts.with_own_exit(LEXER, _TESTS_EXIT, f"{ending}.exit"))
@@ -64,7 +62,7 @@ def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
 
     begin = f"{declaration.format(name=name)}const {require} = {name}; "
     names = f"require = {require}, console = require('console'), {ending} = require.ending('{parts.marker}')"
-    return f"{begin}{answer}\n{{ const {names};\n{tests}\n}}\n", name
+    return Program(f"{begin}{answer}\n{{ const {names};\n{tests}\n}}\n", SourceNames(file_name, main=name))
 
 
 def answer_and_tests(parts: ProgramParts) -> tuple[str, str]:
@@ -164,8 +162,7 @@ def run_tests(script: str, *options: str) -> tuple[str, ...]:
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:
-    script, global_name = join_script(replace(parts, answer=use_require(parts.answer)))
-    return Program(script, SourceNames("main.js", main=global_name))  # launcher.js gets it as {main}
+    return join_script(replace(parts, answer=use_require(parts.answer)), "main.js")
 
 
 NODE = CompiledLanguage(

@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
@@ -16,8 +16,7 @@ _REQUIRE = re.compile(r"^[ \t]*declare\s+(?:var|const|let|function)\s+require\b[
 
 def _join_with_tests(parts: ProgramParts) -> Program:
     parts = replace(parts, tests=_REQUIRE.sub("", parts.tests), answer=_REQUIRE.sub("", parts.answer))
-    script, global_name = join_script(parts, declaration="declare const {name}: any; ")
-    return Program(script, SourceNames("main.ts", main=global_name))  # the launcher of `run_tests` gets it as {main}
+    return join_script(parts, "main.ts", declaration="declare const {name}: any; ")
 
 
 TSC = CompiledLanguage(
