@@ -29,13 +29,12 @@ _IMPORT = re.compile(  # import binding, { members } from "module"
     re.M,
 )
 _CALL = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
-_EXIT = re.compile(r"\s*process\s*\.\s*exit\b")
 # A declaration whose code does not run until it is called: "function f", "class A", "const f = (x) =>".
 _LAZY_DECLARATION = re.compile(
     r"\A\s*(?:(?:export|default|declare|abstract|async)\s+)*(?:function|class|interface|type|enum|namespace)\b"
     r"|=\s*(?:async\s*)?(?:function\b|class\b|[\w$]+\s*=>|\([^()]*(?:\([^()]*\)[^()]*)*\)\s*(?::[^=]*)?=>)"
 )
-_TESTS_EXIT = re.compile(r"(?<![\w$.])process\s*\.\s*exit\b")
+_EXIT = re.compile(r"(?<![\w$.])process\s*\.\s*exit\b")
 _IS_ASYNC = re.compile(r"\b(?:async|await|then|rejects|doesNotReject|nextTick|set(?:Timeout|Immediate|Interval))\b")
 _STATEMENT_END = re.compile(r"[()\[\]{};]")
 _WORD_AFTER_BLOCK = re.compile(r"\} *\w")
@@ -53,7 +52,7 @@ def join_script(parts: ProgramParts, file_name: str, declaration: str = "") -> P
     `declaration` is TypeScript's declaration of that variable, with ``{name}`` for its name.
     """
     name, require, ending = map(parts.secret_name, ("halo_forge_handed", "halo_forge_require", "halo_forge_ending"))
-    answer, tests = answer_and_tests(parts.with_own_exit(LEXER, _TESTS_EXIT, f"{ending}.exit"))
+    answer, tests = answer_and_tests(parts.with_own_exit(LEXER, _EXIT, f"{ending}.exit"))
     if "node:test" in tests or _IS_ASYNC.search(LEXER.mask_literals(tests)):
         tests = _with_awaited_statements(tests, f"{ending}.awaited = ")
         tests = f"{ending}.awaited = (async () => {{\n{tests}\n}})(); {ending}.markWhenIdle();"
@@ -126,7 +125,7 @@ def _without_examples(answer: str, parts: ProgramParts) -> str:
         if calls_tested_code or not results.isdisjoint(identifiers(item.text, LEXER)):  # console.log(sum);
             results.update(item.names)
             return True
-        return _EXIT.match(item.head) is not None
+        return _EXIT.match(item.head.lstrip()) is not None
 
     return remove_declarations(answer, LEXER, is_example)
 
