@@ -1,4 +1,4 @@
-"""Replacements for libraries that tests import and that no toolchain includes: javatuples, CompareNETObjects, testify.
+"""Replacements for libraries that tests import and that no toolchain includes: javatuples and testify.
 
 They are written from scratch, so that nothing has to be downloaded, and cover only what published problems use. They
 compare by value and have the same names as the libraries. testify's ``require`` has the same assertions as ``assert``,
@@ -58,14 +58,6 @@ def _tuple_source(name: str, size: int) -> str:
         arguments=", ".join(f"value{at}" for at in range(size)),
         members=members,
     )
-
-
-_COMPARE_NET_NAMESPACE = "KellermanSoftware.CompareNetObjects"
-
-
-def compare_net_objects(source: str) -> str:
-    """The C# source of our CompareNETObjects replacement; empty if `source` does not use that library."""
-    return source_file(__package__, "CompareNetObjects.cs") if _COMPARE_NET_NAMESPACE in source else ""
 
 
 _TESTIFY_PATH = "github.com/stretchr/testify"

@@ -13,7 +13,6 @@ from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.braces import CSHARP
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
-from halo_forge.verifiers.joining.libraries import compare_net_objects
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 _SYNTAX = ClassSyntax(
@@ -63,7 +62,9 @@ def _join_with_tests(parts: ProgramParts) -> Program:
     end = source_file(__package__, "End.cs", call=call, exit=exit_class, marker=parts.marker)
     if rewritten_count:
         end += source_file(__package__, "DeepEquals.cs", deep_equals=deep_equals)
-    return Program(f"{source}\n{end}" + compare_net_objects(source), SourceNames("main.cs"))
+    if "KellermanSoftware.CompareNetObjects" in source:  # no toolchain includes this library, so we replace it
+        end += source_file(__package__, "CompareNetObjects.cs")
+    return Program(f"{source}\n{end}", SourceNames("main.cs"))
 
 
 def _find_roslyn(csc: Path) -> Path:

@@ -1,4 +1,4 @@
-// Our replacement for the library CompareNETObjects; see libraries.py.
+// Our replacement for the library CompareNETObjects; csharp.py appends it.
 namespace KellermanSoftware.CompareNetObjects {
     using System.Collections;
     using System.Linq;
