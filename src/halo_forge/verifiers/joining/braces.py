@@ -109,10 +109,9 @@ class Lexer:
 
         The pattern has to match up to and including the opening brace.
         """
-        open_depths = {brace.offset: brace.depth for brace in self.braces(text) if brace.opens}
         for match in header.finditer(self.mask_literals(text)):  # a comment may be anywhere in the header
             start = match.end() - 1
-            if start in open_depths and (end := self.end_of_block(text, start, open_depths[start])) is not None:
+            if (end := self.end_of_block(text, start, self.depth(text[:start]))) is not None:
                 return match.start(), start, end
         return None
 
