@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 _COMMENT = r"//[^\n]*|/\*.*?(?:\*/|\Z)"
-_STRING = r'"(?:[^"\\\n]|\\.)*"?'
-_CHARACTER = r"'(?:[^'\\\n]|\\.)*'?"
+_STRING = r'"(?>[^"\\\n]|\\.)*+"?'
+_CHARACTER = r"'(?>[^'\\\n]|\\.)*+'?"
 _NUMBER = r"(?<!\w)\d[\w.]*(?:'[\w.]+)*"  # includes digit separators, which must not be read as character literals
 # The ``${}`` in a template literal may contain further template literals.
 _TEMPLATE = r"`(?>[^`\\]|\\.)*+`"
@@ -109,10 +109,9 @@ class Lexer:
 
         The pattern has to match up to and including the opening brace.
         """
-        open_depths = {brace.offset: brace.depth for brace in self.braces(text) if brace.opens}
         for match in header.finditer(self.mask_literals(text)):  # a comment may be anywhere in the header
             start = match.end() - 1
-            if start in open_depths and (end := self.end_of_block(text, start, open_depths[start])) is not None:
+            if (end := self.end_of_block(text, start, self.depth(text[:start]))) is not None:
                 return match.start(), start, end
         return None
 
@@ -129,6 +128,6 @@ RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?(?:"\1|\Z)', _STRING, r"'(?:[^'\\\n]|\\[^\
 # Allows multi-line strings, so use it only for code that compiles: an unclosed quote would hide all that follows.
 VALID_RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?"\1', r'"(?:[^"\\]|\\.)*+"', r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
 GO = Lexer(_COMMENT, r"`[^`]*(?:`|\Z)", _STRING, _CHARACTER, newline_ends=True)
-JAVA = Lexer(_COMMENT, r'"""(?:[^\\]|\\.)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
+JAVA = Lexer(_COMMENT, r'"""[^\\]*?(?:\\.[^\\]*?)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
 CSHARP = Lexer(_COMMENT, r'\$?@\$?"(?:[^"]|"")*(?:"|\Z)', _STRING, _CHARACTER, type_before_name=True)
 JAVASCRIPT = Lexer(_COMMENT, _NESTED_TEMPLATE, _REGEX, _STRING, _CHARACTER, newline_ends=True)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, prompt_imports, rename_duplicates, split_tests
-from halo_forge.verifiers.joining.braces import Lexer
+from halo_forge.verifiers.joining.braces import Brace, Lexer
 from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
 
 # Both match a text that ends with the header of a block, such as "class A extends B ". The group is its name.
@@ -21,7 +21,6 @@ _BLOCK_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace
 _FUNCTION_TEMPLATE = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
 _ACCESS_MODIFIER = re.compile(r"\b(?:public|internal)\b")
 _MAX_HEADER_CHARS = 1000
-_COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.S)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,11 +44,9 @@ class ClassSyntax:
 def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, str]:
     """The joined source with the tests' ``main`` renamed, the qualified name of that function, and its header."""
     lexer = syntax.lexer
-    parts = parts.normalized(lexer)
-    definition = _definition(parts)
+    parts = _without_own_tests(parts.normalized(lexer), syntax)
     if not parts.is_completion:
-        answer = _without_own_tests(parts.answer, syntax, definition)
-        parts = replace(parts, answer=lexer.remove_function(answer, syntax.main))
+        parts = replace(parts, answer=lexer.remove_function(parts.answer, syntax.main))
 
     # The imports of the tests move to the top of the source.
     _, tests = split_tests(parts.tests)
@@ -65,16 +62,14 @@ def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, st
     new_name = parts.secret_name("HaloForgeTests")
     tests = tests[:start] + _public_header(header, syntax, new_name) + tests[brace:]
 
-    source = imports + _with_tests(parts, syntax, definition, tests)
+    source = imports + _with_tests(parts, syntax, tests)
     return source, _qualified_name(source, new_name, lexer), header
 
 
 def answer_alone(parts: ProgramParts, syntax: ClassSyntax) -> str:
     """The answer as a file of its own. Its ``main`` stays, because tests may call it."""
-    parts, definition = parts.normalized(syntax.lexer), _definition(parts)
-    if not parts.is_completion:
-        parts = replace(parts, answer=_without_own_tests(parts.answer, syntax, definition))
-    return _with_tests(parts, syntax, definition, tests="")
+    parts = _without_own_tests(parts.normalized(syntax.lexer), syntax)
+    return _with_tests(parts, syntax, tests="")
 
 
 def _definition(parts: ProgramParts) -> re.Pattern[str] | None:
@@ -82,9 +77,11 @@ def _definition(parts: ProgramParts) -> re.Pattern[str] | None:
     return re.compile(_FUNCTION_TEMPLATE.format(name=re.escape(parts.entry_point))) if parts.entry_point else None
 
 
-def _without_own_tests(answer: str, syntax: ClassSyntax, definition: re.Pattern[str] | None) -> str:
-    """The answer without its test classes. A class with the function under test always stays."""
-    lexer = syntax.lexer
+def _without_own_tests(parts: ProgramParts, syntax: ClassSyntax) -> ProgramParts:
+    """The parts without the test classes of a complete answer. A class with the function under test always stays."""
+    if parts.is_completion:
+        return parts
+    lexer, definition = syntax.lexer, _definition(parts)
 
     def is_own_test(declaration: Declaration) -> bool:
         code = lexer.mask_literals(declaration.text)
@@ -92,7 +89,7 @@ def _without_own_tests(answer: str, syntax: ClassSyntax, definition: re.Pattern[
             return False
         return definition is None or definition.search(code) is None
 
-    return remove_declarations(answer, lexer, is_own_test)
+    return replace(parts, answer=remove_declarations(parts.answer, lexer, is_own_test))
 
 
 def _public_header(header: str, syntax: ClassSyntax, new_name: str) -> str:
@@ -105,13 +102,13 @@ def _public_header(header: str, syntax: ClassSyntax, new_name: str) -> str:
 
 def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
     """The dotted name of a function, such as ``Namespace.Class.function``."""
-    braces = lexer.open_braces(source[: source.index(function)])
-    blocks = (_match_block_header(_BLOCK_HEADER, source, offset) for offset in braces)
+    code = lexer.mask_literals(source[: source.index(function)])
+    blocks = (_match_block_header(_BLOCK_HEADER, code, offset) for offset in lexer.open_braces(code))
     qualified_class = ".".join(block[1] for block in blocks if block is not None)
     return f"{qualified_class}.{function}"
 
 
-def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
+def _with_tests(parts: ProgramParts, syntax: ClassSyntax, tests: str) -> str:
     """The answer with the tests: one part of them `inside` its class, at the end, and the rest `outside`, after it."""
     lexer = syntax.lexer
     answer = parts.answer
@@ -119,7 +116,7 @@ def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern
     if parts.is_completion:
         function, end = parts.complete_function(lexer)
         return f"{function}\n{inside}{end}\n{outside}"
-    end_of_class = _end_of_class(answer, definition, lexer)
+    end_of_class = _end_of_class(answer, _definition(parts), lexer)
     if end_of_class is None:  # the answer is a function without a class, so wrap it in the prompt's class
         open_blocks = lexer.open_braces(parts.prompt)[:-1]  # without the brace of the prompt's function
         head = parts.prompt[: open_blocks[-1] + 1] if open_blocks else ""
@@ -149,21 +146,21 @@ def _split_at_class_end(tests: str, lexer: Lexer) -> tuple[str, str]:
 
 def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -> int | None:
     """The end of the outermost class that contains the `definition`, or else of the last class."""
-    open_blocks: list[tuple[int, bool]] = []  # for each open block: where it starts, and whether it is a class
+    code = lexer.mask_literals(text)
+    opening: Brace | None = None  # of the outermost class that is open
     end = None
-    for brace in lexer.braces(text):
-        if brace.opens:
-            open_blocks.append((brace.offset, _match_block_header(_TYPE_HEADER, text, brace.offset) is not None))
-            continue
-        start, is_class = open_blocks.pop() if open_blocks else (0, False)
-        is_outermost_class = is_class and not any(outer_is_class for _, outer_is_class in open_blocks)
-        if is_outermost_class:
+    for brace in lexer.braces(code):
+        if opening is None:
+            if brace.opens and _match_block_header(_TYPE_HEADER, code, brace.offset):
+                opening = brace
+        elif brace.depth == opening.depth:
             end = brace.offset
-            if definition is not None and definition.search(text, start, end):
+            if definition is not None and definition.search(text, opening.offset, end):
                 return end
+            opening = None
     return end
 
 
-def _match_block_header(pattern: re.Pattern[str], text: str, offset: int) -> re.Match[str] | None:
-    """The match of `pattern` in the text before the block that starts at `offset`, without comments."""
-    return pattern.match(_COMMENT.sub(" ", text[max(0, offset - _MAX_HEADER_CHARS) : offset]))
+def _match_block_header(pattern: re.Pattern[str], code: str, offset: int) -> re.Match[str] | None:
+    """The match of `pattern` before the block that starts at `offset`. `code` has no comments and strings."""
+    return pattern.match(code[max(0, offset - _MAX_HEADER_CHARS) : offset])

@@ -29,13 +29,12 @@ _IMPORT = re.compile(  # import binding, { members } from "module"
     re.M,
 )
 _CALL = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
-_EXIT = re.compile(r"\s*process\s*\.\s*exit\b")
 # A declaration whose code does not run until it is called: "function f", "class A", "const f = (x) =>".
 _LAZY_DECLARATION = re.compile(
     r"\A\s*(?:(?:export|default|declare|abstract|async)\s+)*(?:function|class|interface|type|enum|namespace)\b"
     r"|=\s*(?:async\s*)?(?:function\b|class\b|[\w$]+\s*=>|\([^()]*(?:\([^()]*\)[^()]*)*\)\s*(?::[^=]*)?=>)"
 )
-_TESTS_EXIT = re.compile(r"(?<![\w$.])process\s*\.\s*exit\b")
+_EXIT = re.compile(r"(?<![\w$.])process\s*\.\s*exit\b")
 _IS_ASYNC = re.compile(r"\b(?:async|await|then|rejects|doesNotReject|nextTick|set(?:Timeout|Immediate|Interval))\b")
 _STATEMENT_END = re.compile(r"[()\[\]{};]")
 _WORD_AFTER_BLOCK = re.compile(r"\} *\w")
@@ -43,19 +42,17 @@ _FUNCTION = re.compile(r"\bfunction[\s*]+([\w$]+)|([\w$]+)\s*=\s*(?:async\b|func
 _OWN_TEST = re.compile(r"\s*(?:describe|it|test)(?:\.\w+)*\s*\(")
 
 
-def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
+def join_script(parts: ProgramParts, file_name: str, declaration: str = "") -> Program:
     """The complete script, with the tests in a separate block so that their names do not clash with the answer's.
 
     The tests' ``require`` is copied to a constant, because ``eval`` can hide a global variable. The constant is on the
     answer's first line, so that line numbers do not change.
 
-    `declaration` is TypeScript's declaration of the global variable, with ``{name}`` for its name.
-
-    Returns:
-        The script, and the secret name of the global variable that holds the tests' own ``require``.
+    ``require`` comes from a global variable, whose secret name the launcher of `run_tests` gets as ``{main}``.
+    `declaration` is TypeScript's declaration of that variable, with ``{name}`` for its name.
     """
     name, require, ending = map(parts.secret_name, ("halo_forge_handed", "halo_forge_require", "halo_forge_ending"))
-    answer, tests = answer_and_tests(parts.with_own_exit(LEXER, _TESTS_EXIT, f"{ending}.exit"))
+    answer, tests = answer_and_tests(parts.with_own_exit(LEXER, _EXIT, f"{ending}.exit"))
     if "node:test" in tests or _IS_ASYNC.search(LEXER.mask_literals(tests)):
         tests = _with_awaited_statements(tests, f"{ending}.awaited = ")
         tests = f"{ending}.awaited = (async () => {{\n{tests}\n}})(); {ending}.markWhenIdle();"
@@ -64,7 +61,7 @@ def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
 
     begin = f"{declaration.format(name=name)}const {require} = {name}; "
     names = f"require = {require}, console = require('console'), {ending} = require.ending('{parts.marker}')"
-    return f"{begin}{answer}\n{{ const {names};\n{tests}\n}}\n", name
+    return Program(f"{begin}{answer}\n{{ const {names};\n{tests}\n}}\n", SourceNames(file_name, main=name))
 
 
 def answer_and_tests(parts: ProgramParts) -> tuple[str, str]:
@@ -128,7 +125,7 @@ def _without_examples(answer: str, parts: ProgramParts) -> str:
         if calls_tested_code or not results.isdisjoint(identifiers(item.text, LEXER)):  # console.log(sum);
             results.update(item.names)
             return True
-        return _EXIT.match(item.head) is not None
+        return _EXIT.match(item.head.lstrip()) is not None
 
     return remove_declarations(answer, LEXER, is_example)
 
@@ -164,8 +161,7 @@ def run_tests(script: str, *options: str) -> tuple[str, ...]:
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:
-    script, global_name = join_script(replace(parts, answer=use_require(parts.answer)))
-    return Program(script, SourceNames("main.js", main=global_name))  # launcher.js gets it as {main}
+    return join_script(replace(parts, answer=use_require(parts.answer)), "main.js")
 
 
 NODE = CompiledLanguage(
