@@ -23,7 +23,7 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
     if len(groups) < 2:
         return None
     model_of = _model_names(groups)
-    benchmarks = zip(_benchmark_names(groups), groups, strict=True)
+    benchmarks = zip(_benchmark_names(groups, set(model_of.values())), groups, strict=True)
     benchmark_of = {result.path: name for name, group in benchmarks for result in group}
     if len(set(model_of.values())) == len(groups) == len(results):
         return None
@@ -83,7 +83,7 @@ def _folder(result: Result) -> str:
     return os.path.basename(os.path.dirname(os.path.abspath(result.path)))
 
 
-def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
+def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) -> list[str]:
     """A distinct column name for each group of results: the name of its problem set.
 
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
@@ -91,7 +91,8 @@ def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
     set_names = [_problem_set_name(group) or "" for group in groups]
     # If a column's results are in several folders, those are named after the models.
     folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
-    for names in (set_names, folders, [stem(group[0].path) for group in groups]):
+    files = ["" if stem(group[0].path) in row_names else stem(group[0].path) for group in groups]
+    for names in (set_names, folders, files):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
     return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]

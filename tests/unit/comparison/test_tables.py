@@ -62,6 +62,11 @@ def test_a_column_is_not_named_after_the_folder_of_a_model() -> None:
     assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y")]
 
 
+def test_a_column_is_not_named_after_the_file_of_a_model() -> None:
+    cells = as_grid([on("a", "t", "p", "1/r/a.json"), on("b", "t", "p", "1/r/b.json"), on("b", "t", "q", "2/r/b.json")])
+    assert list(cells or ()) == [("a", "t 1"), ("b", "t 1"), ("b", "t 2")]
+
+
 def test_runs_of_different_models_share_no_row_though_their_files_have_one_name() -> None:
     on_x = [on("a", "x", "p", "x/1.json"), on("a", "x", "p", "x/2.json")]
     cells = as_grid([*on_x, on("b", "y", "q", "y/1.json"), on("c", "y", "q", "y/2.json")])
