@@ -75,8 +75,8 @@ def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]
 
 
 def _problem_set_name(group: Sequence[Result]) -> str | None:
-    name = group[0].setting("problems", "name")
-    return name if isinstance(name, str) and name else None
+    names = (result.setting("problems", "name") for result in group)
+    return next((name for name in names if isinstance(name, str) and name), None)
 
 
 def _folder(result: Result) -> str:

@@ -67,6 +67,11 @@ def test_a_column_is_not_named_after_the_file_of_a_model() -> None:
     assert list(cells or ()) == [("a", "t 1"), ("b", "t 1"), ("b", "t 2")]
 
 
+def test_a_column_keeps_its_name_if_its_first_result_states_none() -> None:
+    cells = as_grid([on("other", None, "p"), on("a", "x", "p"), on("a", "y", "q")])
+    assert list(cells or ()) == [("other", "x"), ("a", "x"), ("a", "y")]
+
+
 def test_runs_of_different_models_share_no_row_though_their_files_have_one_name() -> None:
     on_x = [on("a", "x", "p", "x/1.json"), on("a", "x", "p", "x/2.json")]
     cells = as_grid([*on_x, on("b", "y", "q", "y/1.json"), on("c", "y", "q", "y/2.json")])
