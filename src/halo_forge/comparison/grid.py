@@ -62,7 +62,7 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     if have_different_names and len(shared_models) >= min_shared_models:
         return False
     # HumanEval and HumanEval+ have the same ids, so the problems' hashes must match too, where both are known.
-    hashes = dict(first_problems)
+    hashes = dict(sorted(first_problems, key=lambda problem: problem[1] or ""))  # a known hash replaces None
     if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in second_problems):
         return True
     is_shard = any(result.setting("shard") for result in (*first, *second))

@@ -72,6 +72,12 @@ def test_a_column_keeps_its_name_if_its_first_result_states_none() -> None:
     assert list(cells or ()) == [("other", "x"), ("a", "x"), ("a", "y")]
 
 
+def test_a_result_without_hashes_does_not_join_two_sets_with_the_same_ids() -> None:
+    without_hashes = cell("other", "x", 0, problems={f"p{i}": {"n": 1, "c": 0} for i in range(40)})
+    cells = as_grid([without_hashes, cell("a", "x", 0), cell("b", "y", 0)])
+    assert list(cells or ()) == [("other", "x"), ("a", "x"), ("b", "y")]
+
+
 def test_runs_of_different_models_share_no_row_though_their_files_have_one_name() -> None:
     on_x = [on("a", "x", "p", "x/1.json"), on("a", "x", "p", "x/2.json")]
     cells = as_grid([*on_x, on("b", "y", "q", "y/1.json"), on("c", "y", "q", "y/2.json")])
