@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from halo_forge.comparison.checks import obstacles
+from halo_forge.comparison.grid import by_benchmark
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results.find import (
     LoadedResults,
@@ -55,11 +56,8 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
     """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
     # The results of `decide` repeat the runs of stages, or a part of them.
     others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
-    by_benchmark: dict[str, list[Result]] = {}
-    for result in results:
-        by_benchmark.setdefault(str(result.setting("problems", "name")), []).append(result)
     added: dict[str, Result] = {}
-    for on_one_benchmark in by_benchmark.values():
+    for on_one_benchmark in by_benchmark(results):
         added |= _comparable_stages(on_one_benchmark, others)
     return added
 

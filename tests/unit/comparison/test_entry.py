@@ -82,6 +82,15 @@ def test_a_pattern_gets_the_other_stages_of_its_training_in_order_unless_it_is_f
     assert (compare(pattern).baseline, compare(pattern, require="better").baseline) == ("sft", "cycle_2")
 
 
+def test_a_pattern_gets_the_stages_on_each_of_two_sets_with_one_name() -> None:
+    for name, counts in (("x", COUNTS), ("y", COUNTS * 2)):
+        problems = {f"{name}{number}": {"n": n, "c": c} for number, (n, c) in enumerate(counts)}
+        for file, model in ((f"r/sft-{name}", "sft"), (f"r/raft/{name}", "cycle_1")):
+            write_result(Path(f"{file}.json"), counts, problems=problems, **{"run.model.source": model})
+    _, notes = gathered(as_pattern(["r/sft-x.json", "r/sft-y.json"]))
+    assert notes == ["other stages of the same training, from the folders below: r/raft/x.json, r/raft/y.json"]
+
+
 @pytest.mark.parametrize(
     ("below", "listed"),
     [
