@@ -203,7 +203,12 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
     """
     loaded_paths = {os.path.realpath(result.path) for result in results}
     folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
-    below = (file for top in folders for file in entries_under(top, skip_unreadable=True) if file.parent != top)
+    below = (
+        file
+        for top in folders
+        for file in entries_under(top, skip_unreadable=True)
+        if file.parent != top and ".old-" not in str(file.relative_to(top))  # --fresh has set those aside
+    )
     by_real_path = {
         os.path.realpath(file): str(file)
         for file in islice(below, _MAX_ENTRIES)

@@ -91,6 +91,13 @@ def test_a_pattern_gets_the_stages_on_each_of_two_sets_with_one_name() -> None:
     assert notes == ["other stages of the same training, from the folders below: r/raft/x.json, r/raft/y.json"]
 
 
+def test_work_that_fresh_has_set_aside_is_not_added() -> None:
+    for file, model in (("sft", "sft"), ("raft/x", "cycle_1"), ("raft.old-1/x", "cycle_1")):
+        write_result(Path(f"r/{file}.json"), COUNTS, **{"run.model.source": model})
+    for named in (["r/sft.json"], as_pattern([*write("r/other"), "r/sft.json"])):
+        assert [found.path for found in gather(named).results][-2:] == ["r/sft.json", "r/raft/x.json"]
+
+
 @pytest.mark.parametrize(
     ("below", "listed"),
     [
