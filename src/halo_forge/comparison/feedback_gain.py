@@ -28,11 +28,12 @@ class _TokenTally:
     count_of: Callable[[Sample], int | None]
     by_try: Counter[tuple[str, int]] = field(default_factory=Counter)  # by problem id and try number, from 1
     first_failed: Counter[str] = field(default_factory=Counter)  # tokens of the failed first tries, by problem id
-    is_known: bool = True  # false once a sample lacks its token count
+    uncounted: set[int] = field(default_factory=set)  # the try numbers at which a sample lacks its token count
 
     def add(self, try_number: int, judged: JudgedSample) -> None:
         name, count = judged.sample.problem_id, self.count_of(judged.sample)
-        self.is_known &= count is not None
+        if count is None:
+            self.uncounted.add(try_number)
         self.by_try[name, try_number] += count or 0
         if try_number == 1 and not judged.verdict.passed:
             self.first_failed[name] += count or 0
@@ -40,7 +41,7 @@ class _TokenTally:
     def with_feedback(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
         """The mean number of tokens that a conversation with feedback used in at most `tries` tries."""
         tokens = (sum(self.by_try[name, n + 1] for n in range(tries)) / count.n for name, count in problems.items())
-        return fmean(tokens) if self.is_known else None
+        return None if any(number <= tries for number in self.uncounted) else fmean(tokens)
 
     def asking_again(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
         """The expected number of tokens for sampling without feedback until one passes, at most `tries` times."""
@@ -52,7 +53,8 @@ class _TokenTally:
             chances = (1 - pass_at_k(n, c, drawn) if drawn else 1.0 for drawn in range(tries))
             return sum(chance * (total - drawn * per_failure) / (n - drawn) for drawn, chance in enumerate(chances))
 
-        return fmean(mean_tokens(name, count.n, count.c) for name, count in problems.items()) if self.is_known else None
+        tokens = (mean_tokens(name, count.n, count.c) for name, count in problems.items())
+        return None if 1 in self.uncounted else fmean(tokens)
 
 
 def feedback_gains(result: Result, judged: Iterable[tuple[int, JudgedSample]]) -> dict[int, FeedbackGain | None]:

@@ -25,12 +25,12 @@ PROBLEMS = {
 }
 
 
-def gains(names: str, prompt_tokens: int | None) -> dict[int, FeedbackGain | None]:
+def gains(names: str, prompt_tokens: int | None, uncounted_try: int = 0) -> dict[int, FeedbackGain | None]:
     problems = {name: PROBLEMS[name] for name in names}
     result = Result.model_validate({"pass_at_k": {}, "problems": problems, "later_tries": {2: {}, 3: {}}})
     judged = []
     for name, number, outcome, tokens in TRIES:
-        sample = Sample(name, 0, "", n_tokens=tokens, prompt_tokens=prompt_tokens)
+        sample = Sample(name, 0, "", n_tokens=tokens, prompt_tokens=None if number == uncounted_try else prompt_tokens)
         judged.append((number, JudgedSample(sample, Verdict(name, 0, outcome, True), Times())))
     return feedback_gains(result, judged)
 
@@ -55,6 +55,13 @@ def test_a_later_try_without_a_verdict_is_not_free() -> None:
     gain = gains("c", 6)[2]
     assert gain is not None
     assert (gain.difference, gain.tokens_with_feedback) == (1, MeanTokens(prompt=12, completion=50))
+
+
+def test_a_try_without_a_token_count_hides_only_the_means_that_include_it() -> None:
+    assert gains("ab", 6, uncounted_try=3)[2] == gains("ab", 6)[2]
+    gain = gains("a", 6, uncounted_try=2)[2]
+    assert gain is not None
+    assert (gain.tokens_with_feedback.prompt, gain.tokens_asking_again.prompt) == (None, pytest.approx(10))
 
 
 def test_there_is_no_gain_for_more_tries_than_a_problem_has_samples() -> None:
