@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from halo_forge.comparison.checks import obstacles
-from halo_forge.comparison.grid import by_benchmark
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results.find import (
     LoadedResults,
@@ -56,8 +55,12 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
     """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
     # The results of `decide` repeat the runs of stages, or a part of them.
     others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
+    by_benchmark: dict[object, list[Result]] = {}
+    for result in results:
+        benchmark = str(result.setting("problems", "name")), frozenset(result.problems or ())
+        by_benchmark.setdefault(benchmark, []).append(result)
     added: dict[str, Result] = {}
-    for on_one_benchmark in by_benchmark(results):
+    for on_one_benchmark in by_benchmark.values():
         added |= _comparable_stages(on_one_benchmark, others)
     return added
 

@@ -19,7 +19,7 @@ Cells = dict[tuple[str, str], Result]
 
 def as_grid(results: Sequence[Result]) -> Cells | None:
     """The results as cells of a table; ``None`` if all are on one benchmark, or no two share a row or column."""
-    groups = by_benchmark(results)
+    groups = _by_benchmark(results)
     if len(groups) < 2:
         return None
     model_of = _model_names(groups)
@@ -30,8 +30,7 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
     return {(model_of[result.path], benchmark_of[result.path]): result for result in results}
 
 
-def by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
-    """The results of each column of the table."""
+def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
     by_identical_problems: dict[object, list[Result]] = {}
     for result in results:
         by_identical_problems.setdefault((_problem_set_name([result]), _ids_and_hashes([result])), []).append(result)
