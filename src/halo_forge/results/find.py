@@ -207,7 +207,7 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
         file
         for top in folders
         for file in entries_under(top, skip_unreadable=True)
-        if file.parent != top and ".old-" not in str(file.relative_to(top))  # --fresh has set those aside
+        if file.parent != top and ".old-" not in str(file.parent.relative_to(top))  # --fresh has set those aside
     )
     by_real_path = {
         os.path.realpath(file): str(file)
