@@ -30,7 +30,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``. So we search subfolders too:
     for a single result we add all comparable results, and for a glob pattern the other stages of the same training.
     The files of a folder or a pattern have no order that the user chose, so stages are sorted in training order. With
-    `is_gate` (``--require``) stages are neither added nor sorted, as that would change the tested models and baseline.
+    `is_gate` (``--require``) a pattern gets no stages and nothing is sorted, as that would change what is tested.
     """
     results, notes = load_results(sources)
     if not results:
@@ -55,9 +55,10 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
     """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
     # The results of `decide` repeat the runs of stages, or a part of them.
     others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
-    by_benchmark: dict[str, list[Result]] = {}
+    by_benchmark: dict[object, list[Result]] = {}
     for result in results:
-        by_benchmark.setdefault(str(result.setting("problems", "name")), []).append(result)
+        benchmark = str(result.setting("problems", "name")), frozenset(result.problems or ())
+        by_benchmark.setdefault(benchmark, []).append(result)
     added: dict[str, Result] = {}
     for on_one_benchmark in by_benchmark.values():
         added |= _comparable_stages(on_one_benchmark, others)

@@ -23,7 +23,7 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
     if len(groups) < 2:
         return None
     model_of = _model_names(groups)
-    benchmarks = zip(_benchmark_names(groups), groups, strict=True)
+    benchmarks = zip(_benchmark_names(groups, set(model_of.values())), groups, strict=True)
     benchmark_of = {result.path: name for name, group in benchmarks for result in group}
     if len(set(model_of.values())) == len(groups) == len(results):
         return None
@@ -62,7 +62,7 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     if have_different_names and len(shared_models) >= min_shared_models:
         return False
     # HumanEval and HumanEval+ have the same ids, so the problems' hashes must match too, where both are known.
-    hashes = dict(first_problems)
+    hashes = dict(sorted(first_problems, key=lambda problem: problem[1] or ""))  # a known hash replaces None
     if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in second_problems):
         return True
     is_shard = any(result.setting("shard") for result in (*first, *second))
@@ -75,15 +75,15 @@ def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]
 
 
 def _problem_set_name(group: Sequence[Result]) -> str | None:
-    name = group[0].setting("problems", "name")
-    return name if isinstance(name, str) and name else None
+    names = (result.setting("problems", "name") for result in group)
+    return next((name for name in names if isinstance(name, str) and name), None)
 
 
 def _folder(result: Result) -> str:
     return os.path.basename(os.path.dirname(os.path.abspath(result.path)))
 
 
-def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
+def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) -> list[str]:
     """A distinct column name for each group of results: the name of its problem set.
 
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
@@ -91,7 +91,8 @@ def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
     set_names = [_problem_set_name(group) or "" for group in groups]
     # If a column's results are in several folders, those are named after the models.
     folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
-    for names in (set_names, folders, [stem(group[0].path) for group in groups]):
+    files = ["" if stem(group[0].path) in row_names else stem(group[0].path) for group in groups]
+    for names in (set_names, folders, files):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
     return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]

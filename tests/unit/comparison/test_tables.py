@@ -62,6 +62,22 @@ def test_a_column_is_not_named_after_the_folder_of_a_model() -> None:
     assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y")]
 
 
+def test_a_column_is_not_named_after_the_file_of_a_model() -> None:
+    cells = as_grid([on("a", "t", "p", "1/r/a.json"), on("b", "t", "p", "1/r/b.json"), on("b", "t", "q", "2/r/b.json")])
+    assert list(cells or ()) == [("a", "t 1"), ("b", "t 1"), ("b", "t 2")]
+
+
+def test_a_column_keeps_its_name_if_its_first_result_states_none() -> None:
+    cells = as_grid([on("other", None, "p"), on("a", "x", "p"), on("a", "y", "q")])
+    assert list(cells or ()) == [("other", "x"), ("a", "x"), ("a", "y")]
+
+
+def test_a_result_without_hashes_does_not_join_two_sets_with_the_same_ids() -> None:
+    without_hashes = cell("other", "x", 0, problems={f"p{i}": {"n": 1, "c": 0} for i in range(40)})
+    cells = as_grid([without_hashes, cell("a", "x", 0), cell("b", "y", 0)])
+    assert list(cells or ()) == [("other", "x"), ("a", "x"), ("b", "y")]
+
+
 def test_runs_of_different_models_share_no_row_though_their_files_have_one_name() -> None:
     on_x = [on("a", "x", "p", "x/1.json"), on("a", "x", "p", "x/2.json")]
     cells = as_grid([*on_x, on("b", "y", "q", "y/1.json"), on("c", "y", "q", "y/2.json")])
