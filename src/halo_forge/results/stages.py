@@ -15,8 +15,8 @@ from halo_forge.results.schema import Result
 BASE = "base"  # the name of the result of the model that another trainer's checkpoints started from
 _ID_LENGTH = 16
 _CHECKPOINT_PATH = re.compile(r"(?P<run>.*)checkpoint-(?P<step>\d+)/?")
-# Matches "models/sft", "URL#sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
-_STAGE_PATH = re.compile(r"(?:(?:^|[/:#])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
+# Matches "models/sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
+_STAGE_PATH = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
 
 
 def stage_id(sha256: str) -> str:
@@ -46,12 +46,17 @@ def in_training_order(results: Sequence[Result]) -> list[Result]:
     return [result if number is None else next(in_order) for result, number in zip(results, numbers, strict=True)]
 
 
+def _model_path(result: Result) -> str:
+    """The model's path, or its name on a server. The address is left out, as each stage may have its own server."""
+    return str(result.setting("model", "source")).rpartition("#")[2]
+
+
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
     """N for ``checkpoint-N`` and -1 for `BASE`, unless the checkpoints are those of several runs."""
     numbers: list[int | None] = []
     runs = set()
     for result in results:
-        source, file = str(result.setting("model", "source")), result.path.removesuffix(".json")
+        source, file = _model_path(result), result.path.removesuffix(".json")
         if BASE in (result.name, file.rpartition("/")[2]):  # its model may be a checkpoint of another run
             numbers.append(-1)
         elif match := _CHECKPOINT_PATH.fullmatch(source) or _CHECKPOINT_PATH.fullmatch(file):
@@ -78,7 +83,7 @@ def _stage_ids(result: Result) -> list[str]:
 def _numbers_from_names(results: Sequence[Result]) -> list[int | None]:
     if any(result.setting("model", "stages") for result in results):  # recorded stage ids take precedence
         return []
-    by_model = _numbers_from_paths([str(result.setting("model", "source")) for result in results])
+    by_model = _numbers_from_paths([_model_path(result) for result in results])
     by_file = _numbers_from_paths([result.path.removesuffix(".json") for result in results])
     return [file if model is None else model for model, file in zip(by_model, by_file, strict=True)]
 

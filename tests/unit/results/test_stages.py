@@ -44,6 +44,12 @@ def test_a_servers_models_are_known_by_their_names() -> None:
     assert stage_numbers([of("x", source=source) for source in sources]) == [1, 2, 0]
 
 
+def test_each_stage_may_have_its_own_servers() -> None:
+    for stage in ("cycle_", "out/checkpoint-"):
+        sources = [f"http://a/v1#{stage}10", f"http://b/v1#{stage}9", f"http://a/v1#{stage}2, http://b/v1#{stage}2"]
+        assert stage_numbers([of("x", source=source) for source in sources]) == [10, 9, 2]
+
+
 def test_one_checkpoint_does_not_hide_a_longer_training() -> None:
     results = (of("base", sha256=BASE), of("checkpoint-50"), of("cycle_1", "1", "2"), of("sft", "1"))
     assert order(*results) == ["base", "checkpoint-50", "sft", "cycle_1"]
