@@ -8,7 +8,7 @@ the model's path, or else in the path of the result file. So are another trainer
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from halo_forge.results.schema import Result
 
@@ -27,9 +27,9 @@ def stage_id(sha256: str) -> str:
 def stage_numbers(results: Sequence[Result]) -> list[int | None]:
     """Each result's position in the order of training; ``None`` if it is not a stage.
 
-    Only the longest training counts, and only if at least two of its stages are among the results.
+    Only the training with the most stages among the results counts, and only if these are at least two.
     """
-    trainings = (_numbers_from_steps(results), _numbers_from_stage_ids(results), _numbers_from_names(results))
+    trainings = (_numbers_from_steps(results), *_numbers_from_stage_ids(results), _numbers_from_names(results))
     longest = max(trainings, key=lambda numbers: len(set(numbers) - {None}))
     return longest if len(set(longest) - {None}) > 1 else [None] * len(results)
 
@@ -67,10 +67,11 @@ def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
     return numbers if len(runs) == 1 else []
 
 
-def _numbers_from_stage_ids(results: Sequence[Result]) -> list[int | None]:
+def _numbers_from_stage_ids(results: Sequence[Result]) -> Iterator[list[int | None]]:
+    """The numbers in each training that a result records, with the longest training first."""
     histories = [_stage_ids(result) for result in results]  # each ends with the result's own stage
-    longest = max(histories, key=len, default=[])
-    return [longest.index(ids[-1]) if ids and ids[-1] in longest else None for ids in histories]
+    for training in sorted(histories, key=len, reverse=True):
+        yield [training.index(ids[-1]) if ids and ids[-1] in training else None for ids in histories]
 
 
 def _stage_ids(result: Result) -> list[str]:
@@ -81,16 +82,15 @@ def _stage_ids(result: Result) -> list[str]:
 
 
 def _numbers_from_names(results: Sequence[Result]) -> list[int | None]:
-    if any(result.setting("model", "stages") for result in results):  # recorded stage ids take precedence
-        return []
-    by_model = _numbers_from_paths([_model_path(result) for result in results])
-    by_file = _numbers_from_paths([result.path.removesuffix(".json") for result in results])
+    """The numbers of the models that have no recorded stage ids."""
+    by_model = _numbers_from_paths(results, _model_path)
+    by_file = _numbers_from_paths(results, lambda result: result.path.removesuffix(".json"))
     return [file if model is None else model for model, file in zip(by_model, by_file, strict=True)]
 
 
-def _numbers_from_paths(paths: Sequence[str]) -> list[int | None]:
+def _numbers_from_paths(results: Sequence[Result], path_of: Callable[[Result], str]) -> list[int | None]:
     """0 for a path that ends in ``sft``, and N for ``cycle_N``, unless the cycles are those of several runs."""
-    matches = [_STAGE_PATH.search(path) for path in paths]
+    matches = [None if result.setting("model", "stages") else _STAGE_PATH.search(path_of(result)) for result in results]
     if len({match["run"] for match in matches if match is not None and match["cycle"]}) > 1:
-        return [None] * len(paths)
+        return [None] * len(results)
     return [None if match is None else int(match["cycle"] or 0) for match in matches]

@@ -55,6 +55,12 @@ def test_one_checkpoint_does_not_hide_a_longer_training() -> None:
     assert order(*results) == ["base", "checkpoint-50", "sft", "cycle_1"]
 
 
+def test_one_model_of_another_training_does_not_hide_the_stages() -> None:
+    other = of("other", "7", "8", "9")
+    assert order(of("cycle_1", "1", "2"), other, of("sft", "1")) == ["sft", "other", "cycle_1"]
+    assert order(of("cycle_1"), other, of("sft")) == ["sft", "other", "cycle_1"]
+
+
 def test_cycles_of_two_runs_and_a_single_stage_are_no_training() -> None:
     assert stage_numbers([of("a", source="a/cycle_2"), of("b", source="b/cycle_1")]) == [None, None]
     assert stage_numbers([of("a", "1"), of("b", "1"), of("c", "2")]) == [None] * 3
