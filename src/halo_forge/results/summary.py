@@ -132,7 +132,8 @@ class _EpisodeTally:
         for step in episode.steps:
             self._commands += len(step.calls)
             self._format_errors += step.format_error is not None
-            self._cut_replies += step.is_cut
+            ended_in_full_context = step is episode.steps[-1] and episode.ending is Ending.CONTEXT_FULL
+            self._cut_replies += step.is_cut and not (ended_in_full_context or Anomaly.CONTEXT_FULL in step.anomalies)
             self._withheld_replies += step.is_withheld
             if step.prompt_tokens is not None and step.n_tokens is not None:
                 self._max_context = max(self._max_context or 0, step.prompt_tokens + step.n_tokens)

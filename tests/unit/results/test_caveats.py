@@ -377,6 +377,15 @@ def test_an_episode_whose_task_did_not_fit_has_one_caveat() -> None:
     assert ("agent_context_full", None, 1) in kinds(result([*too_long, later]))
 
 
+@pytest.mark.parametrize(("anomalies", "ending"), [((Anomaly.CONTEXT_FULL,), Ending.FINISHED), ((), Ending.CONTEXT_FULL)])
+def test_no_token_limit_is_advised_for_replies_that_the_context_cut(anomalies: tuple[str, ...], ending: Ending) -> None:
+    cut = Episode(AgentFormat.TEXT, "", "", (Step("l", is_cut=True, anomalies=anomalies),), ending)
+    broken = Episode(AgentFormat.TEXT, "", "", (Step("ls", format_error="no call"),), Ending.FORMAT_ERRORS)
+    samples = [judged(PROBLEMS[0], i, Outcome.WRONG_ANSWER, episode=one) for i, one in enumerate((cut, broken))]
+    advice = {caveat.kind: caveat.advice for caveat in result(samples).caveats}
+    assert advice["agent_format_errors"].startswith("try --agent-format")
+
+
 def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
     assert kinds(result(all_right(text="int main() {}"), temperature=None)) == []
 
