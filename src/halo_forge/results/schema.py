@@ -476,7 +476,10 @@ class Result(_ResultModel):
 
     @property
     def rates(self) -> dict[str, Estimate]:
-        """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics."""
+        """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics.
+
+        The counts are those of the whole result, also for ``bad_edit_rate``, whose value covers only its projects.
+        """
         bounds = self.intervals
         with_bounds = {
             "pass_rate": (self.pass_rate, bounds.pass_rate),
