@@ -61,7 +61,9 @@ def result_table(result: Result) -> str:
     if (problems := result.setting("problems", "name")) is not None:
         title += f" on {escape(str(problems))}"
     if result.total is not None:
-        title += f": {pluralise(result.total, 'problem')}, {pluralise(result.samples.total, 'sample')}"
+        title += f": {pluralise(result.total, 'problem')}"
+    if result.samples.total:  # another tool's file may not count them
+        title += f", {pluralise(result.samples.total, 'sample')}"
     hidden_rates = ("pass_rate", "compile_rate") if is_agent(result) else ("pass_rate",)
     rows = "".join(
         f"<tr><th>{escape(name.replace('_', ' '))}</th><td>{format_percent(rate)}</td>"

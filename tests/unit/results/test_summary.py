@@ -133,6 +133,10 @@ def test_judged_by(tests: tuple[bool, bool], word: str) -> None:
     assert report(problems, [judged("0", 0, A)], (1,)).judged_by == word
 
 
+def test_a_notebook_states_no_samples_for_a_file_with_only_totals() -> None:
+    assert ": 10 problems</b>" in Result(total=10, passed=4, pass_at_k={1: 0.4})._repr_html_()
+
+
 def test_the_published_keys_come_first() -> None:
     keys = list(to_json(report([problem("a")], [judged("a", 0, A)], (1,))))
     assert keys[:6] == ["total", "passed", "pass_rate", "pass_at_k", "by_category", "timing"]
