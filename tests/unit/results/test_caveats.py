@@ -377,7 +377,9 @@ def test_an_episode_whose_task_did_not_fit_has_one_caveat() -> None:
     assert ("agent_context_full", None, 1) in kinds(result([*too_long, later]))
 
 
-@pytest.mark.parametrize(("anomalies", "ending"), [((Anomaly.CONTEXT_FULL,), Ending.FINISHED), ((), Ending.CONTEXT_FULL)])
+@pytest.mark.parametrize(
+    ("anomalies", "ending"), [((Anomaly.CONTEXT_FULL,), Ending.FINISHED), ((), Ending.CONTEXT_FULL)]
+)
 def test_no_token_limit_is_advised_for_replies_that_the_context_cut(anomalies: tuple[str, ...], ending: Ending) -> None:
     cut = Episode(AgentFormat.TEXT, "", "", (Step("l", is_cut=True, anomalies=anomalies),), ending)
     broken = Episode(AgentFormat.TEXT, "", "", (Step("ls", format_error="no call"),), Ending.FORMAT_ERRORS)
