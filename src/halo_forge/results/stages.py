@@ -48,7 +48,7 @@ def in_training_order(results: Sequence[Result]) -> list[Result]:
 
 def _model_path(result: Result) -> str:
     """The model's path, or its name on a server. The address is left out, as each stage may have its own server."""
-    return str(result.setting("model", "source")).rpartition("#")[2]
+    return re.sub(r".*://.*#", "", str(result.setting("model", "source")))
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
