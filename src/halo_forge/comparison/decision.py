@@ -8,6 +8,7 @@ from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.interim import Conclusion, Evidence, Look, Question
 from halo_forge.comparison.types import Comparison
 from halo_forge.results.schema import Result
+from halo_forge.results.tries import first_try
 from halo_forge.types.display import render
 
 
@@ -31,12 +32,12 @@ class Decision:
     @property
     def baseline(self) -> Result:
         """The first model's result."""
-        return self.comparison.rows[0].result
+        return first_try(self.comparison.rows[0].result)
 
     @property
     def candidate(self) -> Result:
         """The second model's result."""
-        return self.comparison.rows[1].result
+        return first_try(self.comparison.rows[1].result)
 
     @property
     def finding(self) -> Conclusion:

@@ -198,6 +198,8 @@ def test_with_tries_the_rate_after_all_tries_decides() -> None:
     write_lines("good.jsonl", lines)
     decision, _ = decided(BAD, GOOD, tries=2, max_samples=1)
     assert (decision.finding, decision.comparison.tries) == (Conclusion.BETTER, 2)
+    for returned in (decision.baseline, decision.candidate):
+        assert returned.model_dump(mode="json") == read_json(returned.path)
 
 
 def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> None:
