@@ -19,7 +19,7 @@ from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_
 from halo_forge.metrics import Metric
 from halo_forge.results.find import ResultSource, with_unique_names
 from halo_forge.results.schema import Result
-from halo_forge.results.tries import AfterTries
+from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.store.identity import join_differences
 from halo_forge.types.verdict import MAX_TRIES
 
@@ -71,7 +71,7 @@ def tabulate(
 
     A single result is allowed. `ks` defaults to every k for which all results have pass@k.
     """
-    results = with_unique_names(results)
+    results = with_unique_names([first_try(result) for result in results])  # they may come from an earlier table
     if (cells := as_grid(results)) is None:
         return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if baseline is not None:

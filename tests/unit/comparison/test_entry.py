@@ -247,6 +247,14 @@ def test_tries_need_no_k(benchmarks: str) -> None:
     assert (table.ks, table.measure()) == ((1,), "pass after 2 tries")
 
 
+@pytest.mark.parametrize("benchmarks", ["x", "xy"])
+@pytest.mark.parametrize("tries", [1, 2])
+def test_the_results_in_a_comparison_with_tries_can_be_compared_again(benchmarks: str, tries: int) -> None:
+    results = small_results(benchmarks, tries=2)
+    rows = first_comparison(compare(results, tries=2)).rows
+    assert compare([*(row.result for row in rows), *results[2:]], tries=tries) == compare(results, tries=tries)
+
+
 @pytest.mark.parametrize(("host", "keys"), [("0.0.0.0", ["gpu_peak_memory_gb"]), ("gpu-box", [])])
 def test_the_gpu_counts_for_a_server_on_this_machine(host: str, keys: list[str]) -> None:
     served = result("a", COUNTS, RUN | {"model": {"source": f"http://{host}:8000/v1"}})
