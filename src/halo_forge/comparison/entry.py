@@ -199,10 +199,9 @@ def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
     k = ks[0]
     for result, name in product(results, common_problems(results)):
         if result.problems and result.unfinished is None and (samples := result.problems[name].n) < k:
-            advice = "run it with more --samples" if "sampling" in result.run else "judge a file with more samples"
             raise ResultFileError(
                 f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
-                f"{samples}; put another k first in --k, or {advice}"
+                f"{samples}; put another k first in --k, or use a result with more samples"
             )
 
 

@@ -180,9 +180,9 @@ def test_k_needs_enough_samples_only_of_the_problems_that_are_tested() -> None:
     assert [row.pass_at_k[2].value for row in side_by_side([a, running], ks=(2,)).rows] == [1, None]
 
 
-def test_more_samples_are_advised_with_an_option_only_if_the_command_has_it() -> None:
-    assert refusal(side_by_side, [result("a", COUNTS)], ks=(3,)).endswith("or run it with more --samples")
-    assert refusal(side_by_side, [result("a", COUNTS, {})], ks=(3,)).endswith("or judge a file with more samples")
+@pytest.mark.parametrize("run", [{}, RUN | {"looks": {"role": "baseline"}}])
+def test_more_samples_are_advised_without_an_option_that_score_and_decide_lack(run: dict[str, Any]) -> None:
+    assert refusal(side_by_side, [result("a", COUNTS, run)], ks=(3,)).endswith("or use a result with more samples")
 
 
 def test_a_table_needs_a_result_and_its_gate_a_second_model() -> None:
