@@ -127,8 +127,9 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(common) < len(all_ids):
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
+        has_smaller_set = lacking.setting("problems", "count") in range(len(all_ids))
         hint = ""
-        if unjudged and lacking.setting("problems", "count") != lacking.total:  # otherwise its set is smaller
+        if unjudged and not has_smaller_set:
             subject = pluralise(unjudged, "sample is", "samples are")
             hint = f", where {subject} missing or not judged; run its command again"
         yield (

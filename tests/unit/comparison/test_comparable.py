@@ -157,11 +157,11 @@ def test_a_problem_that_could_not_be_judged_is_said_so() -> None:
 
 
 @pytest.mark.parametrize(
-    ("count", "hint"), [(2, ""), (3, ", where 1 sample is missing or not judged; run its command again")]
+    ("count", "hint"), [(2, ""), (3, ""), (4, ", where 1 sample is missing or not judged; run its command again")]
 )
-def test_running_again_is_advised_only_if_that_adds_a_problem(count: int, hint: str) -> None:
+def test_running_again_is_advised_only_if_that_can_add_all_problems(count: int, hint: str) -> None:
     smaller = changed(result("b", PAIRS[:2], RUN | {"problems": {"count": count}}), unscored=1)
-    (found,) = obstacles([result("a", PAIRS), smaller])
+    (found,) = obstacles([result("a", [*PAIRS, (4, 1)]), smaller])
     assert found.endswith(f"(p2 is not in b.json{hint})")
 
 
