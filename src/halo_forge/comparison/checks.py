@@ -237,7 +237,7 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     tries = {result.path: result.max_tries for result in results}
     yield from _if_different("tries", tries)
     yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
-    if (fewest := min(tries.values())) > 1:
+    if (fewest := min(tries.values())) > 1 and all(result.unfinished is None for result in results):
         yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
 
 
@@ -269,7 +269,7 @@ def _same_judge(results: Sequence[Result]) -> bool:
 
 def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     if result.problems is None:
-        yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against the others"
+        yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against other results"
     unknown = dict.fromkeys(
         "limits" if path[0] == "limits" else label
         for path, label in must_match.items()

@@ -129,6 +129,16 @@ def test_a_single_result_gets_no_note_on_its_tries_or_its_progress() -> None:
     assert remarks([measured("a", {"tries": 2}, unfinished={"state": "running"})]) == []
 
 
+def test_no_verdict_is_mentioned_while_a_run_is_unfinished() -> None:
+    results = [measured("a", {"tries": 2}), measured("b", {"tries": 2}, unfinished={"state": "running"})]
+    assert FIRST_TRY not in remarks(results)
+
+
+def test_a_single_result_with_totals_only_is_not_said_to_have_others() -> None:
+    (note,) = remarks([measured("a", problems=None)])
+    assert note == "a.json holds totals only, no counts for each problem: it cannot be tested against other results"
+
+
 def test_visible_tests_are_an_obstacle_unless_that_run_is_unfinished() -> None:
     visible = measured("b", caveats=[Caveat(VISIBLE_TESTS, "it saw them", "hide them", 2)])
     assert obstacles([measured("a"), visible]) == ["the tests that judge an agent: hidden in a.json, visible in b.json"]
