@@ -150,12 +150,18 @@ def _row(
         solved=sum(passed > 0 for _, passed in observed),
         samples=sum(judged for judged, _ in observed),
         pass_rate=_pass_rate(result) if len(ids) == result.total else Estimate(None, None, None, len(ids), 0),
-        pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
+        pass_at_k={k: _score(result, ids, k) for k in ks},
         rerun_se={k: rerun_standard_error(observed, k) for k in ks},
         metrics={metric.name: metric.mean(counts, groups) for metric in metrics},
         compile_rate=_compile_rate(result, _problems(result, ids), groups),
         caveats=caveats,
     )
+
+
+def _score(result: Result, ids: Sequence[str], k: int) -> Estimate:
+    """Mean pass@k on the problems `ids`, with the number of samples that were really judged."""
+    score = mean_pass_at_k(sample_counts(result, ids), k, result.groups_of(ids))
+    return replace(score, samples=sum(judged for judged, _ in _observed_counts(result, ids)))
 
 
 def _without_intervals(row: Row) -> Row:
@@ -186,7 +192,7 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     tries = 1 if isinstance(row.result, AfterTries) else tries
     counts = counts_after(first_try(row.result).problems or {}, tries)
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
-    return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
+    return replace(row, metrics={measure_name(1, tries): replace(rate, samples=row.samples or 0), **row.metrics})
 
 
 def _pass_rate(result: Result) -> Estimate:
@@ -348,7 +354,6 @@ def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[
         return ()
     categories = []
     for category in sorted(members, key=natural_sort_key):
-        member_ids = members[category]
-        scores = {r.name: mean_pass_at_k(sample_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
-        categories.append(Category(category, len(member_ids), scores))
+        scores = {result.name: _score(result, members[category], k) for result in with_counts}
+        categories.append(Category(category, len(members[category]), scores))
     return tuple(categories)

@@ -299,6 +299,15 @@ def test_a_try_without_a_verdict_does_not_shrink_the_error_of_a_rerun() -> None:
     assert comparison.pairs[0].rerun_se == pytest.approx(math.sqrt(4 / 12) / 2)
 
 
+def test_a_try_without_a_verdict_adds_no_samples() -> None:
+    second_tries = [{2: {"n": 2, "c": 1}}] * 2
+    both = with_fields(result("a", [(4, 1)] * 2, RUN | {"tries": 2}), tries=second_tries, category=["x", "y"])
+    after_two = side_by_side([both], tries=2)
+    assert after_two.rows[0].pass_at_k[1].samples == 8
+    assert after_two.categories[0].pass_at_k["a"].samples == 4
+    assert side_by_side([both]).rows[0].metrics["pass after 2 tries"].samples == 8
+
+
 def test_a_try_without_a_verdict_solves_no_problem() -> None:
     def after_two(name: str, *second_tries: Any) -> Result:
         return with_fields(result(name, [(3, 0), (3, 0)], RUN | {"tries": 2}), tries=list(second_tries))
