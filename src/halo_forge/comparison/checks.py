@@ -127,8 +127,9 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(common) < len(all_ids):
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
+        has_smaller_set = lacking.setting("problems", "count") in range(len(all_ids))
         hint = ""
-        if unjudged and lacking.setting("problems", "count") != lacking.total:  # otherwise its set is smaller
+        if unjudged and not has_smaller_set:
             subject = pluralise(unjudged, "sample is", "samples are")
             hint = f", where {subject} missing or not judged; run its command again"
         yield (
@@ -236,7 +237,7 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     tries = {result.path: result.max_tries for result in results}
     yield from _if_different("tries", tries)
     yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
-    if (fewest := min(tries.values())) > 1:
+    if (fewest := min(tries.values())) > 1 and all(result.unfinished is None for result in results):
         yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
 
 
@@ -268,7 +269,7 @@ def _same_judge(results: Sequence[Result]) -> bool:
 
 def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     if result.problems is None:
-        yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against the others"
+        yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against other results"
     unknown = dict.fromkeys(
         "limits" if path[0] == "limits" else label
         for path, label in must_match.items()

@@ -196,9 +196,9 @@ def test_k_needs_enough_samples_only_of_the_problems_that_are_tested() -> None:
     assert [row.pass_at_k[2].value for row in side_by_side([a, running], ks=(2,)).rows] == [1, None]
 
 
-def test_more_samples_are_advised_with_an_option_only_if_the_command_has_it() -> None:
-    assert refusal(side_by_side, [result("a", COUNTS)], ks=(3,)).endswith("or run it with more --samples")
-    assert refusal(side_by_side, [result("a", COUNTS, {})], ks=(3,)).endswith("or judge a file with more samples")
+@pytest.mark.parametrize("run", [{}, RUN | {"looks": {"role": "baseline"}}])
+def test_more_samples_are_advised_without_an_option_that_score_and_decide_lack(run: dict[str, Any]) -> None:
+    assert refusal(side_by_side, [result("a", COUNTS, run)], ks=(3,)).endswith("or use a result with more samples")
 
 
 def test_a_table_needs_a_result_and_its_gate_a_second_model() -> None:
@@ -261,6 +261,14 @@ def test_tries_need_no_k(benchmarks: str) -> None:
     results = [cell(model, name, 40, run={"tries": 2}, pass_at_k={2: 1.0}) for model in "ab" for name in benchmarks]
     table = tabulate(results, tries=2)
     assert (table.ks, table.measure()) == ((1,), "pass after 2 tries")
+
+
+@pytest.mark.parametrize("benchmarks", ["x", "xy"])
+@pytest.mark.parametrize("tries", [1, 2])
+def test_the_results_in_a_comparison_with_tries_can_be_compared_again(benchmarks: str, tries: int) -> None:
+    results = small_results(benchmarks, tries=2)
+    rows = first_comparison(compare(results, tries=2)).rows
+    assert compare([*(row.result for row in rows), *results[2:]], tries=tries) == compare(results, tries=tries)
 
 
 @pytest.mark.parametrize(("host", "keys"), [("0.0.0.0", ["gpu_peak_memory_gb"]), ("gpu-box", [])])
