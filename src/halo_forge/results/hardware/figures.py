@@ -219,16 +219,17 @@ def summarize_hardware(
 def _phase(
     name: str,
     sessions: Sequence[Session],
-    spans: Mapping[int, tuple[float, float]],
+    spans: dict[int, tuple[float, float]],
     gap: str | None,
     total: HardwareFigures,
     reasons: MissingReasons,
 ) -> HardwareFigures | None:
-    parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
-    if gap is not None or not parts:
-        reason = "its duration is not known" if spans else "this run had no such phase"
-        reasons[f"phases.{name}"] = reason if gap is None else gap
+    gap = gap or coverage_gap(sessions, PhaseSpans(spans, {}))  # a small gap in the run may be most of a short phase
+    reason = gap if spans else "this run had no such phase"
+    if reason is not None:
+        reasons[f"phases.{name}"] = reason
         return None
+    parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
     phase_reasons = MissingReasons()
     figures = compute_figures(parts, phase_reasons)
     for key, why in phase_reasons.items():

@@ -236,6 +236,17 @@ def test_a_gap_is_weighed_against_all_sessions() -> None:
     assert hardware(killed, resumed, spans=spans).gpu_energy_wh == pytest.approx(1.1)
 
 
+def test_a_phase_that_was_not_measured_has_no_figures_though_the_run_has() -> None:
+    resumed = looked_at([steady(looks=1001)], range(1001), 1, BEGAN + 100)
+    for resumed_generation in ({}, {1: (BEGAN + 100, BEGAN + 101)}):
+        spans = PhaseSpans({0: (BEGAN, BEGAN + 4), **resumed_generation}, {1: (BEGAN + 100, BEGAN + 1100)})
+        found = hardware(resumed, spans=spans)
+        assert (found.gpu_energy_wh, found.phases["generation"]) == (pytest.approx(10), None)
+        assert found.reasons["phases.generation"] == "session 0 of this run was not measured"
+    scored = hardware(resumed, spans=PhaseSpans({}, {0: (BEGAN, BEGAN + 90)}))
+    assert scored.reasons["phases.generation"] == "this run had no such phase"
+
+
 def test_session_that_began_twice_counts_twice() -> None:
     """A session that left no sample gives its number to the next."""
     gone = replace(looked_at([steady()], range(101)), complete=False)
