@@ -101,8 +101,8 @@ def measure(find_devices: Callable[[], Collector], number: int, keep: Callable[[
     sampler = _Sampler(find_devices, number, keep)
     thread = threading.Thread(target=sampler.run, name="hardware", daemon=True)
     thread.start()
-    sampler.ready.wait(_TIMEOUT_S)
     try:
+        sampler.ready.wait(_TIMEOUT_S)
         yield
     finally:
         sampler.stop.set()

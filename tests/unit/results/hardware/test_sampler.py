@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -58,6 +59,17 @@ def test_error_of_the_run_comes_through_and_what_was_measured_is_kept() -> None:
     with pytest.raises(KeyError), measure(lambda: Collector([], quiet_host), 0, kept.append):
         raise KeyError("the run's own")
     assert kept[-1].complete
+
+
+def test_ctrl_c_while_waiting_for_the_first_reading_ends_the_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Interrupted(threading.Event):
+        def wait(self, timeout: float | None = None) -> bool:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(sampler, "_Sampler", partial(sampler._Sampler, ready=Interrupted()))
+    with pytest.raises(KeyboardInterrupt), measure(lambda: Collector([], quiet_host), 0, lambda _: None):
+        pass
+    assert not any(thread.name == "hardware" for thread in threading.enumerate())
 
 
 def test_looking_around_that_fails_harms_nobody() -> None:
