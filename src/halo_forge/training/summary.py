@@ -216,13 +216,13 @@ def training_figures(figures: TrainFigures) -> JSONObject:
 
 
 def measured_training(path: Path) -> JSONObject | None:
-    """Hardware measurements of a training; ``None`` if there are none."""
+    """Hardware measurements of a training; ``None`` if there are none, or they stopped before its end."""
     try:
         session = decode_session(json.loads(path.read_bytes()))
     except (OSError, ValueError):
         return None
     figures = summarize_hardware([session], PhaseSpans({}, {}), tokens=None, solved=0)
-    if figures is None:
+    if figures is None or not session.complete:
         return None
     return figures.model_dump(include={*HardwareFigures.model_fields, "energy_wh", "energy_source"})
 

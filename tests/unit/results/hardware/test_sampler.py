@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -13,9 +14,10 @@ from halo_forge.errors import StoreError
 from halo_forge.results.hardware import sampler
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.sampler import Collector, find_devices, measure
-from halo_forge.results.hardware.session import Session, encode_session
+from halo_forge.results.hardware.session import Reading, Session, encode_session
 from halo_forge.runs.judging import read_hardware_sessions
 from halo_forge.store import PhaseSpans, RunStore, Times
+from halo_forge.training.summary import measured_training
 from halo_forge.types import Sample
 from support.measuring import listed, looked_at, quiet_host
 
@@ -128,6 +130,14 @@ def test_sessions_are_kept_with_the_run(tmp_path: Path) -> None:
     with RunStore.open(output, {"a": 2}, fresh=True) as store:
         assert read_hardware_sessions(store.files) == []
     assert (tmp_path / "x.hardware.jsonl.old-1").exists()
+
+
+def test_a_training_that_was_not_measured_to_its_end_has_no_figures(tmp_path: Path) -> None:
+    session, path = looked_at([listed([Reading(power_w=36.0)] * 2)], [0, 1]), tmp_path / "energy.json"
+    path.write_text(json.dumps(encode_session(session)))
+    assert (measured_training(path) or {})["energy_wh"] == pytest.approx(0.01)
+    path.write_text(json.dumps(encode_session(replace(session, complete=False))))
+    assert measured_training(path) is None
 
 
 def test_damaged_lines_count_as_not_measured(tmp_path: Path) -> None:
