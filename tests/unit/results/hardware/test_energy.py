@@ -89,6 +89,7 @@ def test_counter_that_is_set_back_gives_way_to_power() -> None:
 def test_counter_that_jumps_counts_nothing() -> None:
     session = looked_at([listed([Reading(energy_j=0.0), Reading(energy_j=1e9)])], [0, 1])
     assert (joules(session), known_s(session)) == (0, 0)
+    assert "jumped" in hardware(session).reasons["gpu_energy_wh"]
 
 
 def test_counter_that_only_jumps_is_not_named_as_the_source() -> None:
