@@ -73,7 +73,7 @@ def compute_figures(parts: Sequence[SessionSpan], reasons: MissingReasons) -> Ha
     energy = {
         kind: reasons.record(_energy_wh(parts, kind), f"{kind}_energy_wh", f"{kind}_power_avg_w") for kind in DeviceKind
     }
-    power = {kind: None if wh is None or not seconds else wh * J_PER_WH / seconds for kind, wh in energy.items()}
+    power = {kind: None if wh is None else wh * J_PER_WH / seconds for kind, wh in energy.items()}
 
     return HardwareFigures(
         seconds=seconds,

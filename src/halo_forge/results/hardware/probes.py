@@ -253,7 +253,7 @@ def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Devic
     try:
         packages = []
         for zone in zones:
-            wraps_at_j = int((zone / "max_energy_range_uj").read_text()) * _MICRO
+            wraps_at_j = _number(zone / "max_energy_range_uj") * _MICRO
             info = DeviceInfo(DeviceKind.CPU, zone.name, names[zone], EnergySource.RAPL, wraps_at_j=wraps_at_j)
             packages.append(CpuPackage(info, zone))
             packages[-1].read()  # raises if we lack permission
@@ -272,4 +272,4 @@ class CpuPackage:
     zone: Path
 
     def read(self) -> Reading:
-        return Reading(energy_j=int((self.zone / "energy_uj").read_text()) * _MICRO)
+        return Reading(energy_j=_number(self.zone / "energy_uj") * _MICRO)

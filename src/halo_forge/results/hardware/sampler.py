@@ -199,7 +199,7 @@ class Collector:
     devices: Sequence[Device]
     host: Callable[[], HostReading]
     missing: dict[DeviceKind, str] = field(default_factory=dict)
-    _logs: list[DeviceLog] = field(default_factory=list)
+    _logs: list[DeviceLog] = field(init=False)
     _slices: list[Slice] = field(default_factory=list)
     _last: _Snapshot | None = None
     _periods_per_slice: int = 1
@@ -233,8 +233,7 @@ class Collector:
         else:
             self._slices[-1] = merge_slices(self._slices[-1], period)
         self._periods += 1
-        is_last_slice_full = self._periods % self._periods_per_slice == 0
-        if is_last_slice_full and len(self._slices) == MAX_SLICES:
+        if self._periods == MAX_SLICES * self._periods_per_slice:  # all slices are full
             self._slices = merge_pairs(self._slices)
             self._periods_per_slice *= 2
 
@@ -287,7 +286,8 @@ def _usage(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> Dev
     energy_j = _energy_between(log, before, now, seconds)
     busy = [reading.busy_pct for reading in (before, now) if reading.busy_pct is not None]
     if busy and seconds > _MAX_GAP_S:  # this process was suspended, or a driver hung
-        log.faults["busy_pct"], busy = "its readings were too far apart", []
+        log.faults["busy_pct"] = "its readings were too far apart"
+        busy = []
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,
         known_s=0.0 if energy_j is None else seconds,
@@ -306,9 +306,10 @@ def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: floa
     clock that stops while the machine sleeps.
     """
     counter_j = _counter_increase(before, now, seconds, log.info.wraps_at_j)
-    # Every device that is on draws some power, so such a counter is broken, as in some virtual machines.
+    # Every device that is on draws some power, so a counter that stands still is broken, as in some virtual machines.
     if counter_j == 0 and (seconds >= _COUNTER_LAG_S or not log.counted):
-        log.faults["energy_j"], counter_j = _STALLED, None
+        log.faults["energy_j"] = _STALLED
+        counter_j = None
 
     # A counter that has stalled may catch up later, with energy that was already calculated from the power.
     prefers_power = not counter_j or log.faults.get("energy_j") == _STALLED
