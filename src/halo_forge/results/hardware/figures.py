@@ -73,7 +73,7 @@ def compute_figures(parts: Sequence[SessionSpan], reasons: MissingReasons) -> Ha
     energy = {
         kind: reasons.record(_energy_wh(parts, kind), f"{kind}_energy_wh", f"{kind}_power_avg_w") for kind in DeviceKind
     }
-    power = {kind: None if wh is None or not seconds else wh * J_PER_WH / seconds for kind, wh in energy.items()}
+    power = {kind: None if wh is None else wh * J_PER_WH / seconds for kind, wh in energy.items()}
 
     return HardwareFigures(
         seconds=seconds,
@@ -134,7 +134,7 @@ def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str)
     if attribute != "energy_j":
         return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
     faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
-    why = faults[0] if faults else "its readings were too far apart, or its counter was set back"
+    why = faults[0] if faults else "its readings were too far apart, or its counter jumped or was set back"
     share = f"{round(part.known_s(device, attribute), 2):g} of {round(part.seconds, 2):g} s"
     return f"{prefix}{log.info.name}: energy is known for {share} ({why})"
 
@@ -219,16 +219,17 @@ def summarize_hardware(
 def _phase(
     name: str,
     sessions: Sequence[Session],
-    spans: Mapping[int, tuple[float, float]],
+    spans: dict[int, tuple[float, float]],
     gap: str | None,
     total: HardwareFigures,
     reasons: MissingReasons,
 ) -> HardwareFigures | None:
-    parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
-    if gap is not None or not parts:
-        reason = "its duration is not known" if spans else "this run had no such phase"
-        reasons[f"phases.{name}"] = reason if gap is None else gap
+    gap = gap or coverage_gap(sessions, PhaseSpans(spans, {}))  # a small gap in the run may be most of a short phase
+    reason = gap if spans else "this run had no such phase"
+    if reason is not None:
+        reasons[f"phases.{name}"] = reason
         return None
+    parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
     phase_reasons = MissingReasons()
     figures = compute_figures(parts, phase_reasons)
     for key, why in phase_reasons.items():
