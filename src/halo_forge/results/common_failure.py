@@ -19,13 +19,14 @@ _MAX_REASON_CHARS = 200
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
 _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
-# Lines that say where and not why: indented or empty ones, "Traceback (…):", "# package", "main.js:1",
-# "a.h:1:2:   required from …", a compiler's warning, "exit status 1" and "test_a: failed".
-_UNINFORMATIVE_LINE = re.compile(
-    r"\s|$|.*[:,]$|# |\S+:\d+($|:   |: warning:)|(exit status \d+|ended by SIGABRT)$|.*: (failed|did not run)$"
+_UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
+    r"\s|$|.*[:,]$|# "  # an indented or empty line, "Traceback (…):" or "# package"
+    r"|\S+:\d+($|:   |: warning:)"  # "main.js:1", "a.h:1:2:   required from …" or a compiler's warning
+    r"|(exit status \d+|ended by SIGABRT)$|\d+ of \d+ tests? did not pass|.*: (failed|did not run)$"
 )
-_EXCEPTION = re.compile(r"^[\w.]*(?:Error|Exception|StopIteration)(?::.*)?$", re.MULTILINE)  # any output may precede it
-_HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|case \d+ of \d+: )", re.DOTALL)
+# "KeyError: 1" in any line, also after the name of a test or pytest's "E"
+_EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteration)(?::.*)?)$", re.MULTILINE)
+_HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
 _REASON_AND_ADVICE = {
@@ -91,10 +92,10 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the server refused, filtered or cut off the answer", "follow the advice of the caveat about that"
     if outcome is Outcome.NO_CODE and (sample.episode is not None or verdict.detail.startswith(NO_CHANGE)):
         yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
-    if not sample.text or sample.text.isspace():
-        yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
         yield "the answer was cut at the token limit, and is no whole program", _more("max_tokens", own_tokens)
+    if not sample.text.strip():
+        yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if outcome is Outcome.TIME_LIMIT:
         more_time = _more("time_limit", problem.limits.cpu_s)
         yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
@@ -103,10 +104,12 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if outcome in _REASON_AND_ADVICE:
         yield _REASON_AND_ADVICE[outcome]
     line = _first_reason(verdict.detail)
+    if line.startswith("ModuleNotFoundError") and (problem.is_long_context or problem.instance is not None):
+        return  # these problems bring all the modules that a right answer needs
     if outcome is Outcome.WRONG_ANSWER and not line.startswith("NameError"):  # a NameError: the function is missing
         yield from _near_miss_reasons(problem, verdict)
     elif line:
-        yield line, _advice(line, outcome)
+        yield line, _advice(line, sample, outcome)
 
 
 def _more(key: str, own_limit: float | None) -> str:
@@ -119,14 +122,15 @@ def _first_reason(detail: str) -> str:
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
     reasons = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
     exception = _EXCEPTION.search(detail)
-    return (exception[0] if exception else next(reasons, "")).strip()[:_MAX_REASON_CHARS]
+    return (exception[1] if exception else next(reasons, "")).strip()[:_MAX_REASON_CHARS]
 
 
-def _advice(line: str, outcome: Outcome) -> str:
+def _advice(line: str, sample: Sample, outcome: Outcome) -> str:
     if line.startswith("ModuleNotFoundError"):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
     if line.startswith(("SyntaxError", "IndentationError")):  # no library or flag helps a script to parse
-        return "read some answers, and see whether --stop or --prompt-style leaves the code incomplete"
+        cause = "--stop or --prompt-style" if sample.episode is None else "the agent's way of writing files"
+        return f"read some answers, and see whether {cause} leaves the code incomplete"
     if outcome is Outcome.COMPILE_ERROR:
         return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
     return (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -19,7 +20,8 @@ from halo_forge.types import (
     Sample,
     Verdict,
 )
-from halo_forge.types.project import NO_CHANGE
+from halo_forge.types.episode import AgentFormat, Episode
+from halo_forge.types.project import NO_CHANGE, Instance
 
 PROBLEMS = [
     Problem(f"p{n}", "p", Language.PYTHON, cases=(Case("", f"Total {n}\n"),), entry_point=f"task_{name}")
@@ -30,13 +32,15 @@ PROBLEMS = [
 def found(
     outcome: Outcome, *details: str, text: str = "code", finish: FinishReason = FinishReason.STOP, passed: int = 0,
     stdout: str | None = None, problems: int = 3, from_file: bool = False, anomalies: tuple[Anomaly, ...] = (),
-    case_sensitive: bool = True,
+    case_sensitive: bool = True, episode: Episode | None = None, **problem_fields: Any,
 ) -> CommonFailure | None:  # fmt: skip
     """What is found in 30 failures of different programs, each detail in its turn, and some that passed."""
     failures = FailureReasons()
     for index in range(30):
         problem = replace(PROBLEMS[index % problems], comparison=OutputComparison(case_sensitive=case_sensitive))
-        sample = Sample(problem.id, index, f"{text} {index}" if text else "", finish_reason=finish, anomalies=anomalies)
+        problem = replace(problem, **problem_fields)
+        answer = f"{text} {index}" if text else ""
+        sample = Sample(problem.id, index, answer, finish_reason=finish, anomalies=anomalies, episode=episode)
         detail = details[index % len(details)] if details else ""
         words = detail.format(entry=problem.entry_point, line=index)
         verdict = Verdict(problem.id, index, outcome, compiled=True, detail=words)
@@ -91,6 +95,22 @@ def test_what_the_sample_says() -> None:
     cut = found(Outcome.NO_CODE, finish=FinishReason.LENGTH)
     assert cut is not None
     assert "--max-tokens" in cut.advice
+    assert found(Outcome.NO_CODE, text="", finish=FinishReason.LENGTH) == cut, "hidden thinking used all the tokens"
+
+
+@pytest.mark.parametrize("start", ["test_{entry}: ", "test 1 of 2: T.test_{entry}: ", "no test was reported\nE   "])
+def test_an_exception_is_found_behind_the_name_of_its_test(start: str) -> None:
+    failure = found(RUNTIME, start + "ModuleNotFoundError: No module named 'numpy'")
+    assert failure is not None
+    assert failure.reason == "ModuleNotFoundError: No module named 'numpy'"
+    assert "--python" in failure.advice
+
+
+def test_a_missing_module_is_the_models_mistake_if_the_problem_brings_all_that_it_needs() -> None:
+    missing = "ModuleNotFoundError: No module named 'settings'"
+    assert found(RUNTIME, missing, prompt_tokens=1000) is None
+    instance = Instance("p", "a/b", "abcdef0", "", "", ("test_new",), (), "")
+    assert found(RUNTIME, missing, cases=(), entry_point=None, instance=instance) is None
 
 
 def test_samples_from_a_file_get_no_option_that_generates() -> None:
@@ -133,6 +153,9 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
     failure = found(COMPILE, "SyntaxError: '(' was never closed (solution.py, line 1)")
     assert failure is not None
     assert "--stop" in failure.advice
+    of_agent = found(COMPILE, "SyntaxError: x", episode=Episode(AgentFormat.TOOLS, "", ""))
+    assert of_agent is not None
+    assert "--" not in of_agent.advice
 
 
 @pytest.mark.parametrize(
@@ -143,6 +166,8 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ('Exception in thread "main" java.lang.', "StackOverflowError", "NullPointerException"),
         ("ended by SIGABRT\nterminate called after throwing an instance of ", "'std::bad_alloc'", "'std::bad_cast'"),
         ("1 of 2 tests did not pass:\na.T{line}: did not run\n\n", "panic: nil map", "panic: divide by zero"),
+        ("1 of 2 tests did not pass\ntests/a.py::test_{entry}: ", "KeyError: 1", "OSError: no"),
+        ("1 of 2 tests did not pass, and none was run\n", "shop.Closed: no", "shop.Empty: sold out"),
         ("exit status 1\ndebug {line}\n", "ValueError", "json.decoder.JSONDecodeError: Extra data"),
         ("ImportError: x\n\nDuring handling of it, another exception occurred:\n\n", "KeyError: 1", "OSError: no"),
         ("a.h:1:2:   required from here\na.h:3:4: ", "error: no match", "error: too few arguments"),
