@@ -23,9 +23,10 @@ _MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
 _FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)  # "test_a.py::test_x: failed"
 # Matches "pip install numpy", "sudo apt-get -y install x", "curl https://…" and "git pull", but not "pip install .".
 _DOWNLOAD = re.compile(
-    r"""(?:^|(?<!\\)[;&|(])[ \t]*+(?:(?:then|do|\w+=\S*|sudo|uv|timeout[ ]\w+|\S*python[\d.]*[ ]-m)[ ]+){0,4}
+    r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
+    (?:(?:then|do|\w+=\S*|sudo|uv|timeout[ ]\w+|\S*python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
     (?: (?:\S*/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
-        (?![^;&|\n]*(?:--no-index|--help|[ ]-e[ ]/|[ ]['"]?\.(?:[\s;&|/\[]|$)))
+        (?![^;&|\n]*(?:--no-index|--help|[ ]-e[ ]/|[ ]['"]?\.(?:[\s;&|/\[]|$)))  # unless it is a local package
       | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go)[ ]+(?:-\S+[ ]+){0,3}(?:install|update|add|get)\b
       | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
       | git[ ]+(?:fetch|pull)\b
