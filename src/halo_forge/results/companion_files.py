@@ -67,12 +67,13 @@ Evidence = ResultEvidence  # alias for the name in earlier releases
 _MAX_ANSWER_CHARS = 64_000  # longer answers are truncated to this many characters
 
 
-def files_of_result(result: Result) -> RunFiles:
-    """The files of the run, whether `result` was read from its result file or from its file of samples."""
+def files_of_result(result: Result | Path) -> RunFiles:
+    """The files of a run, given its result or the path of its result file or of its file of samples."""
+    path = str(result) if isinstance(result, Path) else result.path
     try:
-        return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))
+        return RunFiles.of(Path(path.removesuffix(".samples.jsonl")))
     except StoreError:  # no run can have this name
-        raise ResultFileError(f"{quote_path(result.path)} is not the result of a run, so it has no samples") from None
+        raise ResultFileError(f"{quote_path(path)} is not the result of a run, so it has no samples") from None
 
 
 def evidence_of(result: Result) -> ResultEvidence:

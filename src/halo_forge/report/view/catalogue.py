@@ -12,7 +12,7 @@ from itertools import islice
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.report.view.reader import files_of
+from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.result_file import looks_like_result
 from halo_forge.results.unfinished import files_of_run
 
@@ -85,7 +85,7 @@ class Catalogue:
 
     def _has_only_safe_files(self, result: Path) -> bool:
         try:
-            files = files_of(result)
+            files = files_of_result(result)
         except ResultFileError:
             return self._is_safe_file(result)
         paths = [result, *files.all(), *files.tries.glob("*.samples.jsonl")]

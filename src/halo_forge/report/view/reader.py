@@ -10,13 +10,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
 from halo_forge.results.companion_files import (
     ResultEvidence,
     StoredAnswer,
+    files_of_result,
     mismatch_messages,
     no_prompts_message,
     no_samples_message,
@@ -51,7 +52,7 @@ class RunReader:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._files = files_of(path)
+        self._files = files_of_result(path)
         self._stamp: object = None  # when this changes, the run is read again from its start
         self._state: RunState | None = None  # None if the run is finished
         self._watch: RunWatch | None = None  # follows the files of an unfinished run
@@ -235,14 +236,6 @@ class RunReader:
         """The ids of all problems that the run has, or has samples of."""
         keys = [*self._tries[0].answers, *self._unjudged]
         return {*self._problems, *(self.result().problems or {}), *(problem for problem, _ in keys)}
-
-
-def files_of(path: Path) -> RunFiles:
-    """The files of a run, given its result or its file of samples."""
-    try:
-        return RunFiles.of(path.with_name(path.name.removesuffix(".samples.jsonl")))
-    except (StoreError, ValueError):
-        raise ResultFileError(f"{quote_path(str(path))} is no result; name the run's .json file") from None
 
 
 def _stamp_of(path: Path) -> tuple[int, int, int] | None:

@@ -22,9 +22,9 @@ from halo_forge.report.html.runs import Baseline, ListedRun, page_address
 from halo_forge.report.raft_text import summary_errors
 from halo_forge.report.resource_text import model_names
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
-from halo_forge.report.view.reader import RunReader, files_of
+from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
-from halo_forge.results.companion_files import ResultEvidence, joined_id
+from halo_forge.results.companion_files import ResultEvidence, files_of_result, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
 from halo_forge.store.lines import decode_judged
 from halo_forge.types import JSONObject
@@ -217,13 +217,13 @@ class Selection:
 
 def _changed_at(result: Path) -> float:
     """When a run last wrote one of its files, in Unix seconds."""
-    files = files_of(result)
+    files = files_of_result(result)
     return max(path.stat().st_mtime for path in (result, files.run, files.samples, files.steps) if path.exists())
 
 
 def _started_at(result: Path) -> float:
     """When a run started its first sample, or else `_changed_at`. File times change on copying or resuming."""
-    with suppress(OSError, ValueError), files_of(result).samples.open("rb") as samples:
+    with suppress(OSError, ValueError), files_of_result(result).samples.open("rb") as samples:
         times = decode_judged(samples.readline()).times
         if (started := times.generation_started_at or times.judging_started_at) is not None:
             return started
