@@ -73,9 +73,10 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
     earliest = min((number for number in stages if number is not None), default=None)
     if is_sorted_by_stage and earliest is not None and stages[results.index(first)] == earliest:
         why = "it is the earliest stage of the training"
-    elif os.path.isdir(sources[0]) and first.path != sources[0]:
-        is_from_decide = first.setting("looks", "role") == "baseline"  # `decide` stores its settings under "looks"
-        why = "it was that of benchmark decide" if is_from_decide else "its file is the first by name in the folder"
+    elif first.path != sources[0] and first.setting("looks", "role") == "baseline":  # "looks" has decide's settings
+        why = "it was that of benchmark decide"
+    elif first.path != sources[0] and os.path.isdir(sources[0]):
+        why = "its file is the first by name in the folder"
     note(f"note: the baseline is {first.name} ({quote_path(first.path)}), because {why}; --baseline chooses another")
 
 

@@ -46,8 +46,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
         if left_out := [file for file in subfolder_files if file not in added]:
             advice = "to compare them too, name them or their folder"
             notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
-    is_decision = [result.setting("looks", "role") for result in results] == ["baseline", "candidate"]
-    keeps_order = is_gate or is_decision or not is_unordered(sources)
+    keeps_order = is_gate or not is_unordered(sources)
     return LoadedResults(results if keeps_order else in_training_order(results), notes)
 
 

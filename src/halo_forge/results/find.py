@@ -22,6 +22,7 @@ from halo_forge.results.result_file import (
     starts_like_result,
 )
 from halo_forge.results.schema import Result
+from halo_forge.results.stages import is_decision
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.store import RunFiles
 
@@ -31,7 +32,7 @@ ResultSource = Result | str | os.PathLike[str]
 _RUN_JSON = ".run.json"
 _MAX_DEPTH = 4  # levels of folders that are searched below the named one
 _MAX_ENTRIES = 5_000
-_MAX_FILE_BYTES = 256 * 1024 * 1024  # bytes; larger files in a folder are skipped
+_MAX_FILE_BYTES = 256 * 1024 * 1024  # bytes; a larger file in a folder is skipped, unless it starts like a result
 
 
 class LoadedResults(NamedTuple):
@@ -44,8 +45,8 @@ class LoadedResults(NamedTuple):
 def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -> LoadedResults:
     """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
-    Settings of runs and earlier comparisons are skipped, because a shell pattern such as ``results/*.json`` matches
-    them too.
+    Settings of runs (any ``*.run.json``) and earlier comparisons are skipped, because a shell pattern such as
+    ``results/*.json`` matches them too.
 
     Args:
         unfinished: also read running and stopped runs, as results with `Result.unfinished`. A run that is being
@@ -62,9 +63,9 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
             continue
         path, first_new = os.fspath(source), len(loaded.results)
         if os.path.isdir(path) and (official_result := swe_bench.read_logs(path)) is not None:
-            if os.path.realpath(path) not in seen:
+            if (real_path := os.path.realpath(path)) not in seen:
+                seen.add(real_path)
                 loaded.results.append(official_result)
-            seen.add(os.path.realpath(path))
             continue
         files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
         for file in files:
@@ -76,15 +77,17 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
                 _load_file(file, loaded)
             else:
                 loaded.results.append(read_unfinished(run))
-        new_results = loaded.results[first_new:]
-        for result in new_results:
+        for result in loaded.results[first_new:]:
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
-        # In a folder of `benchmark decide`, put the baseline first. Sorting by name could swap the two results, and
-        # so invert the outcome of `--require`.
-        if [result.setting("looks", "role") for result in new_results] == ["candidate", "baseline"]:
-            loaded.results[first_new:] = reversed(new_results)
-    return LoadedResults(with_unique_names(swe_bench.narrow_reports(loaded.results, loaded.notes)), loaded.notes)
+        loaded.results[first_new:] = _baseline_first(loaded.results[first_new:])
+    results = _baseline_first(loaded.results) if is_shell_pattern(sources) else loaded.results
+    return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
+
+
+def _baseline_first(results: list[Result]) -> list[Result]:
+    """Sorting by name may have swapped the two results of `benchmark decide`, which would invert ``--require``."""
+    return results[::-1] if is_decision(results[::-1]) else results
 
 
 def is_shell_pattern(sources: Sequence[ResultSource]) -> bool:
@@ -185,6 +188,8 @@ def _may_be_result(path: Path) -> bool:
             return False
         if path.suffix != ".json":
             return path.name.endswith("_results.jsonl")
+    if starts_like_result(path):  # even if the rest is damaged, so that no model is silently left out
+        return True
     try:
         return path.is_file() and path.stat().st_size <= _MAX_FILE_BYTES and looks_like_result(path.read_bytes())
     except OSError:

@@ -38,8 +38,15 @@ def is_greedy(result: Result) -> bool:
     return bool(result.setting("sampling", "temperature") == 0)
 
 
+def is_decision(results: Sequence[Result]) -> bool:
+    """Whether these are the baseline and the candidate of `benchmark decide`, in this order."""
+    return [result.setting("looks", "role") for result in results] == ["baseline", "candidate"]
+
+
 def in_training_order(results: Sequence[Result]) -> list[Result]:
     """The results with the stages of a training in their order. All other results keep their positions."""
+    if is_decision(results):  # the user chose its baseline
+        return list(results)
     numbers = stage_numbers(results)
     stages = sorted((number, position) for position, number in enumerate(numbers) if number is not None)
     in_order = (results[position] for _, position in stages)

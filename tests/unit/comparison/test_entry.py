@@ -11,7 +11,9 @@ from halo_forge.comparison import Comparison, Leaderboard, Rule, compare, gather
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
 from halo_forge.metrics import Metric
+from halo_forge.results import load_results
 from halo_forge.results.schema import Result
+from halo_forge.results.stages import in_training_order
 from support.comparing import RUN, changed, result, write_result
 from unit.comparison.test_leaderboard import GRID, board_of, cell
 
@@ -238,6 +240,8 @@ def test_the_folder_of_a_decision_keeps_its_baseline_even_if_that_is_the_later_s
     for name, role in (("cycle_2", "baseline"), ("cycle_1", "candidate")):
         write_result(Path(f"decision/{name}.json"), COUNTS, **{"run.looks": {"role": role}})
     assert compare(["decision"]).baseline == "cycle_2"
+    assert compare(as_pattern(["decision/cycle_1.json", "decision/cycle_2.json"])).baseline == "cycle_2"
+    assert in_training_order(load_results(["decision"]).results)[0].name == "cycle_2", "as benchmark report sorts them"
 
 
 @pytest.mark.parametrize("benchmarks", ["x", "xy"])
