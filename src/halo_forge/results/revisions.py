@@ -113,9 +113,9 @@ def _judging_options(result: Result) -> Iterator[str]:
     """The options that give `benchmark score` the result's settings. ``--unsafe`` is never suggested."""
     record = read_record(result.run)
     non_defaults = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
-    non_defaults["protocol"] = result.setting("protocol", "name")
+    non_defaults["protocol"] = protocol = result.setting("protocol", "name")
     for name, limit in (("time_limit", "cpu_s"), ("memory_limit", "memory_mb")):
-        if record["limits"][limit] != DEFAULTS["limits"][limit]:
+        if protocol or record["limits"][limit] != DEFAULTS["limits"][limit]:  # a protocol has other defaults
             non_defaults[name] = record["limits"][limit]
     non_defaults["python"] = "ENV" if result.setting("packages") else None
     for name, value in non_defaults.items():

@@ -58,6 +58,11 @@ def test_the_command_has_the_settings_that_decide_verdicts(stored: str) -> None:
     )
 
 
+def test_the_command_has_the_usual_limits_if_a_protocol_would_replace_them(stored: str) -> None:
+    old = result(0, path=stored, protocol={"name": "evalplus"}, limits={"cpu_s": 5.0, "memory_mb": 512})
+    assert "--protocol evalplus --time-limit 5.0 --memory-limit 512 " in how_to_judge_again(old, [old])
+
+
 def test_the_command_names_the_results_own_problems(stored: str) -> None:
     old, other = result(0, path=stored, prompts="own.jsonl"), result(NOW, prompts="other.jsonl")
     assert "--prompts own.jsonl " in how_to_judge_again(old, [other, old])
