@@ -78,7 +78,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
     repeat = f"repeat its command with {rejudging_option(result)}"
-    output = f"{samples.removesuffix(_SAMPLES)}-rejudged.json"
+    output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
     arguments = [samples, "--prompts", prompts, *_judging_options(result), "--output", output]
     # `benchmark score` knows only the first try, and judges every sample of the file.
@@ -92,8 +92,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
 def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
     path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
-    samples = path if path.endswith(_SAMPLES) else path.removesuffix(".json") + _SAMPLES
-    return samples if os.path.isfile(samples) else None
+    files = (path.removesuffix(".json") + _SAMPLES, path)  # the result may have been read from "x.samples.jsonl.gz"
+    return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
 
 
 def _has_other_samples(result: Result, samples: str) -> bool:

@@ -63,6 +63,12 @@ def test_the_command_has_the_usual_limits_if_a_protocol_would_replace_them(store
     assert "--protocol evalplus --time-limit 5.0 --memory-limit 512 " in how_to_judge_again(old, [old])
 
 
+@pytest.mark.parametrize("name", ["x.samples.jsonl", "x.samples.jsonl.gz", "x.samples.jsonl.old-1"])
+def test_a_file_of_samples_is_judged_again_itself(stored: str, name: str) -> None:
+    Path(name).touch()
+    assert f"score {name} --prompts SET --output x-rejudged.json`" in how_to_judge_again(result(0, path=name), [])
+
+
 def test_the_command_names_the_results_own_problems(stored: str) -> None:
     old, other = result(0, path=stored, prompts="own.jsonl"), result(NOW, prompts="other.jsonl")
     assert "--prompts own.jsonl " in how_to_judge_again(old, [other, old])
