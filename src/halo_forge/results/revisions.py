@@ -77,7 +77,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     samples = _samples_file(result)
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
-    repeat = f"repeat its command with {rejudging_option(result)}"
+    condition = ", if that was benchmark run" if "sampling" in result.run else ""  # a training has no --rejudge
+    repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
     arguments = [samples, "--prompts", prompts, *_judging_options(result), "--output", output]
@@ -85,8 +86,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
-    alternative = f", or, if benchmark run made it, {repeat}" if "sampling" in result.run else ""
-    return f"to judge it again, run {command}{alternative}"
+    return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
 
 
 def _samples_file(result: Result) -> str | None:

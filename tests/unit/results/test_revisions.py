@@ -76,7 +76,9 @@ def test_the_command_names_the_results_own_problems(stored: str) -> None:
 
 def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored: str) -> None:
     with_tries = result(0, path=stored, tries=2, sampling={})
-    assert how_to_judge_again(with_tries, []) == "to judge it again, repeat its command with --rejudge"
+    assert how_to_judge_again(with_tries, []) == (
+        "to judge it again, repeat its command with --rejudge, if that was benchmark run"
+    )
     assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
 
 
