@@ -33,11 +33,13 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     positions = {name: position for position, name in enumerate({**problems, **(result.problems or {})})}
     in_scope = Scope(positions, result.setting("samples")).of(read_samples_file(files.samples))
     records = [_record(judged, problems.get(judged.sample.problem_id)) for judged in in_scope]
-    passed = Counter(record["problem_id"] for record in records if record["passed"])
-    scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
-    differs = any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items())
-    if differs and result.unfinished is None:  # a running run may have added samples since
-        raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+    if result.problems and result.unfinished is None:  # a running run may have added samples since
+        passed = Counter(record["problem_id"] for record in records if record["passed"])
+        scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
+        if any((scored[name], passed[name]) != (count.n, count.c) for name, count in result.problems.items()):
+            raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+        added_later = scored.keys() - result.problems.keys()
+        records = [record for record in records if record["problem_id"] not in added_later]
     if later_tries:
         later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)
         records = [{**record, "try": 1} for record in records]

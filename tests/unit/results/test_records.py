@@ -84,6 +84,13 @@ def test_a_running_run_has_records_after_it_has_added_samples(result: Result, tm
     assert len(running.records()) == 3
 
 
+def test_the_records_lack_the_problems_that_a_later_run_has_added(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+        store.write_problems(to_stored(Problem(name, "Do it.", Language.PYTHON)) for name in "pqr")
+        judge(store, sample(0, "r"), Outcome.ACCEPTED)
+    assert [record["problem_id"] for record in result.records()] == ["p", "q"]
+
+
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:
     assert AfterTries.of(result, 2).solved == 1
     assert tabulate([result], tries=2).rows[0].solved == 1
