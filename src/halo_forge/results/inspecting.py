@@ -129,10 +129,7 @@ def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str
 
 
 def _no_such_problem(result: Result, problem_id: str, known_ids: list[str]) -> UserError:
-    closest_id = closest(problem_id, known_ids)
-    advice = "benchmark report without --show lists ids"
-    if closest_id is not None:
-        advice = f"did you mean {quote(closest_id)}?"
-    elif known_ids:
-        advice = f"its ids look like {quote(known_ids[0])}"
-    return UserError(f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem; {advice}")
+    message = f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem"
+    if (closest_id := closest(problem_id, known_ids)) is not None:
+        return UserError(f"{message}; did you mean {quote(closest_id)}?")
+    return UserError(f"{message}; its ids look like {quote(known_ids[0])}" if known_ids else message)

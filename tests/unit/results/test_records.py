@@ -9,7 +9,7 @@ import pytest
 from halo_forge.cli.commands.benchmark import ReportOptions
 from halo_forge.cli.handlers.report import files_of, report_results
 from halo_forge.comparison import tabulate
-from halo_forge.errors import ResultFileError
+from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.results import evidence_of, load_results
@@ -54,6 +54,12 @@ def test_a_result_of_any_name_can_be_reported(result: Result, tmp_path: Path, na
     assert tmp_path / name in files_of([renamed])
     with pytest.raises(ResultFileError, match="no samples"):
         samples_of(renamed, "p")
+
+
+def test_a_run_without_known_ids_is_not_said_to_list_them(result: Result, tmp_path: Path) -> None:
+    (tmp_path / "x.problems.jsonl").unlink()
+    with pytest.raises(UserError, match=r"has no such problem$"):
+        samples_of(result.model_copy(update={"problems": None}), "r")
 
 
 def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Path) -> None:
