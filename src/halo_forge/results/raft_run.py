@@ -31,7 +31,7 @@ Rate = Annotated[Estimate, BeforeValidator(lambda rate: {"problems": 0, "samples
 
 
 class Dropped(StrEnum):
-    """Why a sample was not kept. The first matching reason counts, in this order."""
+    """Why a sample was not kept. If several reasons apply, only one counts."""
 
     NOT_JUDGED = "not judged"
     NOT_GOOD_ENOUGH = "not good enough"
