@@ -77,23 +77,23 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     samples = _samples_file(result)
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
-    repeat = f"repeat its command with {rejudging_option(result)}"
-    output = f"{samples.removesuffix(_SAMPLES)}-rejudged.json"
+    condition = ", if that was benchmark run" if "sampling" in result.run else ""  # a training has no --rejudge
+    repeat = f"repeat its command with {rejudging_option(result)}{condition}"
+    output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
     arguments = [samples, "--prompts", prompts, *_judging_options(result), "--output", output]
     # `benchmark score` knows only the first try, and judges every sample of the file.
     if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
-    alternative = f", or, if benchmark run made it, {repeat}" if "sampling" in result.run else ""
-    return f"to judge it again, run {command}{alternative}"
+    return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
 
 
 def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
     path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
-    samples = path if path.endswith(_SAMPLES) else path.removesuffix(".json") + _SAMPLES
-    return samples if os.path.isfile(samples) else None
+    files = (path.removesuffix(".json") + _SAMPLES, path)  # the result may have been read from "x.samples.jsonl.gz"
+    return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
 
 
 def _has_other_samples(result: Result, samples: str) -> bool:
@@ -110,12 +110,12 @@ def _prompts_argument(compared: Sequence[Result]) -> str:
 
 
 def _judging_options(result: Result) -> Iterator[str]:
-    """The options that give `benchmark score` the result's settings. ``--unsafe`` is never suggested."""
+    """The options that give `benchmark score` the result's recorded settings. ``--unsafe`` is never suggested."""
     record = read_record(result.run)
     non_defaults = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
-    non_defaults["protocol"] = result.setting("protocol", "name")
+    non_defaults["protocol"] = protocol = result.setting("protocol", "name")
     for name, limit in (("time_limit", "cpu_s"), ("memory_limit", "memory_mb")):
-        if record["limits"][limit] != DEFAULTS["limits"][limit]:
+        if protocol or record["limits"][limit] != DEFAULTS["limits"][limit]:  # a protocol has other defaults
             non_defaults[name] = record["limits"][limit]
     non_defaults["python"] = "ENV" if result.setting("packages") else None
     for name, value in non_defaults.items():

@@ -9,7 +9,7 @@ import pytest
 from halo_forge.cli.commands.benchmark import ReportOptions
 from halo_forge.cli.handlers.report import files_of, report_results
 from halo_forge.comparison import tabulate
-from halo_forge.errors import ResultFileError
+from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.results import evidence_of, load_results
@@ -56,6 +56,12 @@ def test_a_result_of_any_name_can_be_reported(result: Result, tmp_path: Path, na
         samples_of(renamed, "p")
 
 
+def test_a_run_without_known_ids_is_not_said_to_list_them(result: Result, tmp_path: Path) -> None:
+    (tmp_path / "x.problems.jsonl").unlink()
+    with pytest.raises(UserError, match=r"has no such problem$"):
+        samples_of(result.model_copy(update={"problems": None}), "r")
+
+
 def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Path) -> None:
     with pytest.raises(ResultFileError, match="no result to show"):
         report_results(ReportOptions(results=[str(tmp_path / "x.run.json")], show="p"))
@@ -82,6 +88,13 @@ def test_a_running_run_has_records_after_it_has_added_samples(result: Result, tm
     with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
         judge(store, sample(1, "p"), Outcome.ACCEPTED)
     assert len(running.records()) == 3
+
+
+def test_the_records_lack_the_problems_that_a_later_run_has_added(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+        store.write_problems(to_stored(Problem(name, "Do it.", Language.PYTHON)) for name in "pqr")
+        judge(store, sample(0, "r"), Outcome.ACCEPTED)
+    assert [record["problem_id"] for record in result.records()] == ["p", "q"]
 
 
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:

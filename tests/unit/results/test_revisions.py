@@ -58,6 +58,17 @@ def test_the_command_has_the_settings_that_decide_verdicts(stored: str) -> None:
     )
 
 
+def test_the_command_has_the_usual_limits_if_a_protocol_would_replace_them(stored: str) -> None:
+    old = result(0, path=stored, protocol={"name": "evalplus"}, limits={"cpu_s": 5.0, "memory_mb": 512})
+    assert "--protocol evalplus --time-limit 5.0 --memory-limit 512 " in how_to_judge_again(old, [old])
+
+
+@pytest.mark.parametrize("name", ["x.samples.jsonl", "x.samples.jsonl.gz", "x.samples.jsonl.old-1"])
+def test_a_file_of_samples_is_judged_again_itself(stored: str, name: str) -> None:
+    Path(name).touch()
+    assert f"score {name} --prompts SET --output x-rejudged.json`" in how_to_judge_again(result(0, path=name), [])
+
+
 def test_the_command_names_the_results_own_problems(stored: str) -> None:
     old, other = result(0, path=stored, prompts="own.jsonl"), result(NOW, prompts="other.jsonl")
     assert "--prompts own.jsonl " in how_to_judge_again(old, [other, old])
@@ -65,7 +76,9 @@ def test_the_command_names_the_results_own_problems(stored: str) -> None:
 
 def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored: str) -> None:
     with_tries = result(0, path=stored, tries=2, sampling={})
-    assert how_to_judge_again(with_tries, []) == "to judge it again, repeat its command with --rejudge"
+    assert how_to_judge_again(with_tries, []) == (
+        "to judge it again, repeat its command with --rejudge, if that was benchmark run"
+    )
     assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
 
 
