@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 
 from halo_forge.comparison import Pair
-from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.build import build_comparison, paired
 from halo_forge.comparison.statistics import difference
 from halo_forge.report.comparison_text import sentence
 from halo_forge.results.schema import Result
-from support.comparing import RUN, differing_by, result
+from support.comparing import RUN, differing_by, grouped_in_twos, result
 
 
 def random_results(rng: np.random.Generator, models: int) -> tuple[list[Result], int]:
@@ -73,8 +73,11 @@ def test_the_interval_of_a_training_run_excludes_0_only_with_a_small_p_value() -
     for _ in range(100):
         problems = int(rng.integers(3, 12))
         gaps = rng.integers(rng.choice([-1, 1]), 5, problems) / 4
-        found = difference(*differing_by(gaps.tolist()), 1, groups=[number // 2 for number in range(problems)])
+        a, b = differing_by(gaps.tolist())
+        found = paired(grouped_in_twos("a", a), grouped_in_twos("b", b), 1)
         assert found.low is not None
         assert found.high is not None
-        assert found.low <= found.value <= found.high
+        assert found.difference is not None
+        assert found.p_value is not None
+        assert found.low <= found.difference <= found.high
         assert found.p_value <= 0.05 or found.low <= 0 <= found.high

@@ -29,6 +29,12 @@ def result(name: str, pairs: list[tuple[int, int]], settings: JSONObject = RUN) 
     return Result(path=f"{name}.json", name=name, pass_at_k={}, problems=counts(pairs), total=len(pairs), run=settings)
 
 
+def grouped_in_twos(name: str, pairs: list[tuple[int, int]]) -> Result:
+    """A result in memory in which p0 and p1 form a group, p2 and p3 the next one, and so on."""
+    problems = {f"p{i}": ProblemCount(n=n, c=c, group=f"g{i // 2}") for i, (n, c) in enumerate(pairs)}
+    return result(name, pairs).model_copy(update={"problems": problems})
+
+
 def changed(result: Result, **changes: Any) -> Result:
     """The same with other keys, checked as those of a file are."""
     named = {"path": result.path, "name": result.name}

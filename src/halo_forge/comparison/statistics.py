@@ -60,12 +60,7 @@ def difference(
         raise ValueError(f"need the same problems, at least one, got {len(a)} and {len(b)}")
     gaps = score_gaps(a, b, k)
     low, high = interval(gaps, alpha, groups)
-    p_value, method = sign_flip(a, b, k, groups)
-
-    has_clusters = groups is not None and len(set(groups)) < len(groups)
-    if has_clusters and low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
-        low, high = widen_interval(low, high, group_means(gaps, groups), alpha)
-    return Difference(_mean(gaps), low, high, p_value, method)
+    return Difference(_mean(gaps), low, high, *sign_flip(a, b, k, groups))
 
 
 def score_gaps(a: Counts, b: Counts, k: int) -> list[float]:

@@ -9,12 +9,13 @@ import pytest
 from scipy import stats
 
 from halo_forge.comparison import Requirement, Rule, interim, margin
+from halo_forge.comparison.build import paired
 from halo_forge.comparison.interim import Conclusion, Evidence, Look, Question, examine, plan_looks
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.power import differing, power
 from halo_forge.comparison.statistics import difference, widen_interval
 from halo_forge.comparison.types import Method
-from support.comparing import differing_by
+from support.comparing import differing_by, grouped_in_twos
 
 GAPS = [0.5, 0.25, 0.0, -0.25] * 10
 
@@ -140,12 +141,15 @@ def test_clusters_of_unequal_size_get_the_cluster_robust_interval() -> None:
 
 @pytest.mark.parametrize("sign", [1, -1])
 def test_a_clustered_interval_is_widened_unless_the_sign_flip_test_agrees(sign: int) -> None:
-    means = [sign * mean for mean in (0.5, 0.625, 0.5, 0.375)]
-    gaps, groups = [mean + offset for mean in means for offset in (-0.125, 0.125)], "aabbccdd"
-    strict, lenient = (difference(*differing_by(gaps), 1, alpha, groups) for alpha in (0.1, 0.125))
-    assert strict.p_value == 2 / 2**4
-    assert (strict.low, strict.high) == pytest.approx(margin_interval(means, 0.1))
-    assert (lenient.low, lenient.high) == pytest.approx(tuple(stats.ttest_1samp(means, 0).confidence_interval(0.875)))
+    def interval_of(means: list[float]) -> tuple[float | None, float | None]:
+        a, b = differing_by([mean + offset for mean in means for offset in (-0.125, 0.125)])
+        pair = paired(grouped_in_twos("a", a), grouped_in_twos("b", b), 1)
+        assert pair.p_value == 2 / 2 ** len(means)
+        return pair.low, pair.high
+
+    means = [sign * mean for mean in (0.5, 0.625, 0.5, 0.375, 0.5, 0.5)]
+    assert interval_of(means[:4]) == pytest.approx(margin_interval(means[:4]))
+    assert interval_of(means) == pytest.approx(tuple(stats.ttest_1samp(means, 0).confidence_interval()))
 
 
 # Interim analyses
