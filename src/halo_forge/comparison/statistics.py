@@ -184,7 +184,7 @@ def _permutation_test(gaps: Sequence[float]) -> tuple[float, Method]:
 
     test = permutation_test(
         (np.array(gaps),),
-        lambda x, axis: x.mean(axis=axis),
+        lambda x, axis: x.mean(axis=axis).round(12),  # so that rounding errors do not break a tie
         permutation_type="samples",
         vectorized=True,
         n_resamples=RESAMPLES,

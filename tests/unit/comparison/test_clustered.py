@@ -6,9 +6,10 @@ import random
 
 import pytest
 
+from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.statistics import difference, interval
 from halo_forge.comparison.types import Method
-from support.comparing import differing_by
+from support.comparing import differing_by, grouped_in_twos, result
 
 
 def counts(seed: int) -> list[tuple[int, int]]:
@@ -38,6 +39,22 @@ def test_rounding_errors_do_not_break_the_ties_of_equal_scores(samples: int, k: 
     for _ in range(20):
         a = [(samples, draw.randint(0, samples)) for _ in range(8)]
         assert difference(a, draw.sample(a, 8), k, groups=groups).p_value == pytest.approx(1)
+
+
+def test_rounding_errors_do_not_break_the_ties_of_nearly_equal_scores() -> None:
+    """The gaps of 1 and -1 cancel, and no choice of signs comes nearer to 0 than the tiny first gap."""
+    a, b = differing_by([-1, 0, 1, -1, 1, 0, -1, 1])
+    assert difference([(3, 1), *a], [(2503, 2381), *b], 3).p_value == 1
+
+
+@pytest.mark.parametrize("models", [2, 3])
+def test_an_interval_of_groups_is_widened_like_one_of_problems(models: int) -> None:
+    rows = [[(8, 0)] * 4, [(8, 4), (8, 5), (8, 4), (8, 3)], [(8, 0)] * 4][:models]
+    single = [result(f"m{number}", row) for number, row in enumerate(rows)]
+    double = [grouped_in_twos(f"m{number}", sorted(row * 2)) for number, row in enumerate(rows)]
+    expected, found = (build_comparison(results, "m0", [1]).pairs[0] for results in (single, double))
+    assert (found.low, found.high) == pytest.approx((expected.low, expected.high))
+    assert (found.p_value, found.distinguishable) == (2 / 2**4, False)
 
 
 def test_twice_the_same_problem_is_one_observation() -> None:
