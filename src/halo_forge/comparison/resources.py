@@ -114,12 +114,7 @@ def _total_cost(result: Result) -> float | None:
 
 def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence[Result]], float | None]:
     """Turn a total `amount` into a mean per agent episode. Episodes without a verdict count too, as in the totals."""
-
-    def mean_amount(results: Sequence[Result]) -> float | None:
-        episodes = (None if r.agent is None else r.agent.episodes + r.unscored for r in results)
-        return _ratio(map(amount, results), episodes)
-
-    return mean_amount
+    return lambda results: _ratio(map(amount, results), (r.total_episodes or None for r in results))
 
 
 def _ran_locally(result: Result) -> bool:

@@ -59,7 +59,7 @@ def effort_lines(result: Result) -> Iterator[str]:
         f"{pluralise(agent.commands, 'command')}, {errors}"
     )
     if tokens.prompt and tokens.completion is not None:
-        episodes = agent.episodes + result.unscored  # the token counts include those without a verdict
+        episodes = result.total_episodes
         cached = "" if tokens.cached is None else f" ({tokens.cached / tokens.prompt:.0%} from the cache)"
         yield (
             f"tokens per episode: {tokens.prompt / episodes:,.0f} in{cached}, {tokens.completion / episodes:,.0f} out; "

@@ -348,8 +348,8 @@ def _tokens_cell(row: Row, tokens: int | None) -> Cell:
         return Cell(UNKNOWN)
     samples = sum(problem.n for problem in (first_try(row.result).problems or {}).values())
     unit = "a sample"
-    if is_agent(row.result):  # the tokens include those of episodes without a verdict
-        samples, unit = samples + row.result.unscored, "an episode"
+    if is_agent(row.result):
+        samples, unit = row.result.total_episodes, "an episode"
     return Cell(format_count(tokens), f"{tokens / samples:,.0f} {unit}" if samples else "")
 
 

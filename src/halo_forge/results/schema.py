@@ -230,6 +230,8 @@ class AgentCount(_ResultModel):
     """format errors for which the server sent no reply; the tokens and the cost do not include them"""
     continuable: Count = 0
     """episodes that ended at the step limit, and have all that a higher limit needs to continue them"""
+    not_started: Count = _omitted_if_empty(0)
+    """samples without a verdict that got no episode, as their problem cannot be judged"""
     max_context: Count | None = None
     """tokens of the longest conversation"""
     endings: dict[str, EndingCount] = {}
@@ -534,6 +536,11 @@ class Result(_ResultModel):
         if self.agent is None or (at_limit := self.agent.endings.get(Ending.STEP_LIMIT)) is None:
             return False
         return self.agent.continuable == at_limit.episodes and not self.setting(PROMPT_NAMES_STEP_LIMIT)
+
+    @property
+    def total_episodes(self) -> int:
+        """The number of episodes that the tokens and the cost cover, which includes those without a verdict."""
+        return 0 if self.agent is None else self.agent.episodes + self.unscored - self.agent.not_started
 
     @property
     def total_missing(self) -> int:

@@ -116,6 +116,7 @@ class Totals:
 class _EpisodeTally:
     """Running counts for the episodes of a run."""
 
+    not_started: int = 0
     _steps: list[int] = field(default_factory=list)
     _endings: Counter[tuple[Ending | None, bool]] = field(default_factory=Counter)  # by ending, and whether it passed
     _commands: int = 0
@@ -156,6 +157,7 @@ class _EpisodeTally:
             cut_replies=self._cut_replies,
             withheld_replies=self._withheld_replies,
             continuable=self._continuable,
+            not_started=self.not_started,
             max_context=self._max_context,
             endings=endings,
         )
@@ -182,6 +184,7 @@ class Summary:
         self._judging.add(judged.times)
         self.symptoms.add(problem, judged.sample, judged.verdict)
         if judged.verdict.outcome is Outcome.JUDGE_ERROR:
+            self._episodes.not_started += judged.sample.episode is None
             return
         self._failures.add(problem, judged.sample, judged.verdict)
         if judged.sample.episode is not None:

@@ -113,8 +113,7 @@ def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
         if number is not None:
             yield name, f"{number:,}"
     if tokens.prompt:
-        episodes = agent.episodes + result.unscored  # the token counts include those without a verdict
-        yield "tokens in, a sample", f"{tokens.prompt / max(1, episodes):,.0f}"
+        yield "tokens in, a sample", f"{tokens.prompt / max(1, result.total_episodes):,.0f}"
         if tokens.cached is not None:
             yield "of them from the cache", f"{tokens.cached / tokens.prompt:.0%}"
 
