@@ -160,12 +160,12 @@ class Symptoms:
             self.filtered.add(sample)
         elif may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
             self.missing_modules[match[1] or match[2]].add(sample)
+        elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+            pass  # it is among the `anomalies`, and a higher token limit would not help
         elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
             self.answer_faults[fault].add(sample)
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
-        elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
-            pass  # it is among the `anomalies`, and a higher token limit would not help
         elif is_code_cut(problem, sample, verdict):
             self.cut_off.add(sample)
         elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
