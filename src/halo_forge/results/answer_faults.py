@@ -64,6 +64,7 @@ _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "
 _COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
 _INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
 _ADVISED_PENALTY = 1.1
+_IN_PYTHON_FUNCTION = ("def ", "async def ", ")", " ", "\t")  # how the lines of a signature or a body start
 _MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
 
 
@@ -159,8 +160,9 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
-    is_outside_function = is_python and "def " not in problem.prompt  # the prompt may be only a comment
-    body_starts = [0] if starts_in_function and not is_outside_function else []
+    if is_python:  # the prompt may also end at the top level, as with a comment
+        starts_in_function &= problem.prompt.rstrip().rpartition("\n")[2].startswith(_IN_PYTHON_FUNCTION)
+    body_starts = [0] if starts_in_function else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
         for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
