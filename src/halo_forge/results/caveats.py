@@ -134,6 +134,8 @@ def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
     if len(run.result.judge_revisions) > 1:
         what = f"the verdicts come from {describe_judges(run.result)}, which may judge the same answer differently"
         advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
+        if "sampling" in run.result.run:
+            advice += ", or give the samples to benchmark score"  # a training has no --rejudge
         yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
 
 
@@ -455,7 +457,8 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _is_real_package(name: str, problems: Sequence[Problem]) -> bool:
     """Whether a module is known to exist. Models also invent modules, and that is their own failure."""
-    statement = re.compile(rf"^[ \t]*(?:import|from(?= \S+ import\b)) {re.escape(name)}\b", re.MULTILINE)
+    module = rf"{re.escape(name)}\b"
+    statement = re.compile(rf"^[ \t]*(?:from {module}\S* import\b|import (?:[\w., ]+, ?)?{module})", re.MULTILINE)
     texts = (text for problem in problems for text in (problem.prompt, problem.tests, problem.solution))
     return name in _COMMON_PACKAGES or any(statement.search(text) for text in texts if text)
 

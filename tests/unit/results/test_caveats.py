@@ -8,12 +8,15 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from halo_forge.comparison.resources import RESOURCES
 from halo_forge.problems.base import ProblemSet
+from halo_forge.report.agent_text import effort_lines
 from halo_forge.report.terminal import render
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import with_tries
+from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import (
     Anomaly,
@@ -246,6 +249,20 @@ def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() ->
         ]
 
 
+@pytest.mark.parametrize("text", ["Hm, well. " * 50, "", "```python\nprint("])
+def test_an_answer_that_the_context_cut_is_in_no_other_caveat(text: str) -> None:
+    cut = {"text": text, "finish_reason": FinishReason.LENGTH, "anomalies": (Anomaly.CONTEXT_FULL,)}
+    assert kinds(result([judged(one, 0, Outcome.NO_CODE, **cut) for one in PROBLEMS])) == [("context_full", 10, 10)]
+
+
+def test_samples_that_got_no_episode_do_not_lower_the_tokens_per_episode() -> None:
+    played = {"episode": Episode(AgentFormat.TEXT, "", "", (), Ending.STEP_LIMIT), "prompt_tokens": 600, "n_tokens": 60}
+    samples = [judged(PROBLEMS[0], 0, **played), judged(PROBLEMS[1], 0, Outcome.JUDGE_ERROR, **played)]
+    found = result(list(with_unjudgeable(samples, [replace(PROBLEMS[2], fault="no tests")], 1)))
+    assert "tokens per episode: 600 in, 60 out" in " ".join(effort_lines(found))
+    assert {resource.key: resource.of([found]) for resource in RESOURCES}["prompt_tokens_per_episode"] == 600
+
+
 def test_an_answer_that_the_context_cut_has_not_reached_the_token_limit() -> None:
     cut = all_right(finish_reason=FinishReason.LENGTH, anomalies=(Anomaly.CONTEXT_FULL,))
     assert result(cut).tokens.truncated == 0
@@ -278,6 +295,19 @@ def test_invented_modules_do_not_hide_a_missing_package() -> None:
     failed = [judged(PROBLEMS[0], index, Outcome.RUNTIME_ERROR, detail) for index, detail in enumerate(details, 2)]
     (caveat,) = result([*all_right(), *failed]).caveats
     assert "numpy is not installed" in caveat.what
+
+
+@pytest.mark.parametrize("prompt", ["import os, shapely\n", "import numpy as np, shapely.ops\n"])
+def test_a_package_is_real_wherever_a_problem_s_import_lists_it(prompt: str) -> None:
+    problems = [replace(PROBLEMS[0], prompt=prompt)]
+    failed = judged(problems[0], 0, Outcome.RUNTIME_ERROR, "ModuleNotFoundError: No module named 'shapely'")
+    assert kinds(result([failed], problems)) == [("missing_package", 1, 1)]
+
+
+def test_mixed_revisions_get_advice_for_a_command_without_rejudge() -> None:
+    (caveat,) = result([judged(PROBLEMS[0], 0), replace(judged(PROBLEMS[0], 1), judge_revision=1)]).caveats
+    assert "--rejudge" in caveat.advice
+    assert "benchmark score" in caveat.advice
 
 
 def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
