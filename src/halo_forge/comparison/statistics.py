@@ -129,8 +129,8 @@ def sign_flip(a: Counts, b: Counts, k: int, groups: Sequence[Hashable] | None = 
     """
     gaps = _integer_gaps(a, b, k)
     if gaps is None:
-        return _permutation_test(group_sums(score_gaps(a, b, k), groups))
-    nonzero = [gap for gap in group_sums(gaps, groups) if gap]
+        return _permutation_test(score_gaps(a, b, k), groups)
+    nonzero = [gap for gap in map(sum, by_group(gaps, groups)) if gap]
     if len({abs(gap) for gap in nonzero}) == 1:  # all have the same size, so only their signs count
         from scipy.stats import binomtest
 
@@ -138,7 +138,7 @@ def sign_flip(a: Counts, b: Counts, k: int, groups: Sequence[Hashable] | None = 
     # The sum of +-|d| is at least as far from 0 as the observed one if the terms of one sign add up to at most this.
     limit = (sum(map(abs, nonzero)) - abs(sum(nonzero))) // 2
     if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_ADDITIONS:
-        return _permutation_test(group_sums(score_gaps(a, b, k), groups))
+        return _permutation_test(score_gaps(a, b, k), groups)
     return _lower_tail(sorted(map(abs, nonzero)), limit), Method.EXACT
 
 
@@ -174,9 +174,9 @@ def _exact_pass_at_k(n: int, c: int, k: int) -> Fraction:
     return Fraction(subsets - math.comb(n - c, k), subsets)
 
 
-def _permutation_test(gaps: Sequence[float]) -> tuple[float, Method]:
+def _permutation_test(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> tuple[float, Method]:
     """The permutation p-value of the differences `gaps`: how often random signs give a mean at least as far from 0."""
-    gaps = [gap for gap in gaps if abs(gap) > ROUNDING]  # the sign of 0 does not matter
+    gaps = [gap for gap in map(sum, by_group(gaps, groups)) if abs(gap) > ROUNDING]  # the sign of 0 does not matter
     if len(gaps) < 2 or _mean(gaps) == 0:  # no choice of signs gives a mean that is nearer to 0
         return 1.0, Method.EXACT
     import numpy as np
@@ -201,11 +201,6 @@ def by_group(gaps: Sequence[_Number], groups: Sequence[Hashable] | None) -> list
     for gap, group in zip(gaps, groups or range(len(gaps)), strict=True):
         members.setdefault(group, []).append(gap)
     return list(members.values())
-
-
-def group_sums(gaps: Sequence[_Number], groups: Sequence[Hashable] | None) -> list[_Number]:
-    """The sum of each group's gaps, whose sign the paired test flips."""
-    return [sum(members) for members in by_group(gaps, groups)]
 
 
 def group_means(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> list[float]:

@@ -231,7 +231,7 @@ class AgentCount(_ResultModel):
     continuable: Count = 0
     """episodes that ended at the step limit, and have all that a higher limit needs to continue them"""
     not_started: Count = _omitted_if_empty(0)
-    """samples without a verdict that got no episode, as their problem cannot be judged"""
+    """samples without a verdict that got no episode, such as those of a problem that cannot be judged"""
     max_context: Count | None = None
     """tokens of the longest conversation"""
     endings: dict[str, EndingCount] = {}
