@@ -53,7 +53,10 @@ def files_of_run(path: str | Path) -> RunFiles | None:
     name = next(filter(os.path.isfile, (name, other_name)), name)
     try:
         files = RunFiles.of(Path(name))
-        return files if files.run.is_file() and files.run.stat().st_size else None
+        if not files.run.is_file() or not files.run.stat().st_size:  # an empty one is only a lock
+            return None
+        has_started = files.samples.exists() or files.pending.exists()  # otherwise the file may be another tool's
+        return files if has_started or "problems" in (read_identity(files) or {}) else None
     except (StoreError, OSError, ValueError):
         return None
 

@@ -152,7 +152,7 @@ def test_a_folder_of_lines_alone(tmp_path: Path) -> None:
 def test_what_a_shell_finds_beside_results_is_passed_over(tmp_path: Path) -> None:
     a, b = write_result(tmp_path / "a.json", PAIRS), write_result(tmp_path / "b.json", PAIRS)
     for name in ("a.run.json", "c.run.json"):
-        (tmp_path / name).write_text("{}")
+        (tmp_path / name).write_text('{"problems": {}}')
     (tmp_path / "d.json").write_text('{"kind": "halo-forge comparison", "pairs": []}')
     loaded = load_results([str(path) for path in (a, b, *sorted(tmp_path.glob("*.*.json")), tmp_path / "d.json", a)])
     assert [result.name for result in loaded.results] == ["a", "b"]
@@ -241,7 +241,7 @@ def test_what_is_not_there(tmp_path: Path) -> None:
     (tmp_path / "empty").mkdir()
     with pytest.raises(ResultFileError, match="there is no result in this folder; name the result files"):
         load_results([str(tmp_path / "empty")])
-    (tmp_path / "empty" / "x.run.json").write_text("{}")
+    (tmp_path / "empty" / "x.run.json").write_text('{"problems": {}}')
     with pytest.raises(ResultFileError, match="the run of x is not finished"):
         load_results([str(tmp_path / "empty")])
 
@@ -249,7 +249,7 @@ def test_what_is_not_there(tmp_path: Path) -> None:
 def test_the_settings_of_a_later_try_are_no_run_without_a_result(tmp_path: Path) -> None:
     settings = tmp_path / "a.tries" / "errors-2.run.json"
     settings.parent.mkdir()
-    settings.write_text("{}")
+    settings.write_text('{"problems": {}}')
     assert load_results([write_result(tmp_path / "a.json", PAIRS), settings]).notes == []
 
 

@@ -189,8 +189,13 @@ def test_another_file_of_the_same_name_is_not_taken_for_the_result(store: RunSto
     assert files_of_run(store.files.run) == RunFiles.of(tmp_path / "x")
 
 
+def test_the_settings_of_another_tool_are_no_run(tmp_path: Path) -> None:
+    (tmp_path / "x.run.json").write_text('{"model": "m"}')
+    assert files_of_run(tmp_path / "x.run.json") is None
+
+
 def test_a_run_is_found_in_a_folder_that_is_named_like_one_of_tries(tmp_path: Path) -> None:
-    with RunStore.open(tmp_path / "two.tries" / "model-1.json", {"model": {}}) as opened:
+    with RunStore.open(tmp_path / "two.tries" / "model-1.json", {"problems": {}}) as opened:
         assert files_of_run(opened.files.result) == opened.files
 
 
