@@ -12,10 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from fractions import Fraction
 
-from halo_forge.errors import ResultFileError, pluralise, quote_path
+from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
@@ -61,11 +60,10 @@ class AfterTries(Result):
     def of(cls, result: Result, tries: int) -> AfterTries:
         """The view of `result` after this many tries. Raises `ResultFileError` if a try is missing or all unjudged."""
         path = quote_path(result.path)
-        if result.max_tries < tries or result.problems is None:
-            if "sampling" not in result.run or result.agent or has_completion_prompts(result.run):  # no --tries there
-                raise ResultFileError(f"{path} has only first tries; name a result of benchmark run --tries {tries}")
-            try_count = pluralise(result.max_tries, "try", "tries")
-            raise ResultFileError(f"{path} has {try_count} a sample; run its command again with --tries {tries}")
+        if result.max_tries == 1 or result.problems is None:  # its own command may not accept --tries
+            raise ResultFileError(f"{path} has only first tries; name a result of benchmark run --tries {tries}")
+        if (stored := result.max_tries) < tries:
+            raise ResultFileError(f"{path} has {stored} tries a sample; run its command again with --tries {tries}")
         if (counts := counts_after(result.problems, tries)) is None:
             raise ResultFileError(f"{path} has a later try without any verdict; let its run finish, or resume it")
         included_tries = [try_ for number, try_ in result.all_tries.items() if number <= tries]

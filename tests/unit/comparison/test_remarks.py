@@ -151,6 +151,8 @@ def test_more_tries_are_advised_only_if_a_run_can_have_them() -> None:
         AfterTries.of(measured("a", sampling(prompt_style="completion")), 2)
     with pytest.raises(UserError, match="has only first tries"):
         AfterTries.of(changed(measured("a"), agent={"episodes": 1}), 2)
+    with pytest.raises(UserError, match="has only first tries"):
+        AfterTries.of(measured("a", {"protocol": {"name": "evalplus"}}), 2)
     with pytest.raises(UserError, match="from 1 to 20"):
         side_by_side([measured("a"), measured("b")], tries=21)
 
