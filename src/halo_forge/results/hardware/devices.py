@@ -58,10 +58,11 @@ def energy_source(log: DeviceLog) -> EnergySource | None:
 
 def energy_sources(sessions: Sequence[Session], kind: DeviceKind) -> str | None:
     """The names of the energy sources of all counted devices of a kind, joined into one string."""
-    return _source_names(session.devices[index] for session in sessions for index in counted_devices(session, kind))
+    return _source_names((session, index) for session in sessions for index in counted_devices(session, kind))
 
 
-def _source_names(logs: Iterable[DeviceLog]) -> str | None:
+def _source_names(places: Iterable[tuple[Session, int]]) -> str | None:
+    logs = (session.devices[i] for session, i in places if any(period.devices[i].known_s for period in session.slices))
     return "; ".join(sorted({source.value for source in map(energy_source, logs) if source is not None})) or None
 
 
@@ -93,7 +94,7 @@ def _device_summary(places: Sequence[tuple[Session, int]]) -> JSONObject:
     return {
         "kind": info.kind.value,
         "name": info.name,
-        "energy_source": _source_names(logs) if known_s else None,
+        "energy_source": _source_names(places),
         "counted": any(index in counted_devices(session, info.kind) for session, index in places),
         "energy_wh": sum(usage.energy_j for usage in usages) / J_PER_WH if known_s else None,
         "known_s": float(known_s),

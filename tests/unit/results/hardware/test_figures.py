@@ -175,6 +175,12 @@ def test_a_device_names_the_energy_sources_of_all_its_sessions() -> None:
     assert device["energy_source"] == "NVML energy counter; NVML power, integrated"
 
 
+def test_a_session_in_which_a_device_was_not_read_adds_no_energy_source() -> None:
+    unread = looked_at([listed([Reading()] * 2)], [0, 1], 1, BEGAN + 500)
+    found = hardware(looked_at([steady(looks=201)], range(201)), unread)
+    assert found.devices[0]["energy_source"] == found.energy_source["gpu"] == "NVML energy counter"
+
+
 def test_different_gpus_at_the_same_address_of_two_machines_stay_apart() -> None:
     first, second = steady("first"), steady("second")
     second = replace(second, info=replace(second.info, id=first.info.id))
