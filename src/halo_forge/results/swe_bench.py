@@ -105,7 +105,7 @@ def read_report(data: JSONObject, source: Source) -> Result:
     """The result that a report states. As in the official rate, an instance with an error has failed."""
     if "resolved_ids" in data:  # the grader's report
         kind, failed_keys, resolved_key = _LISTS_ALL, _GRADER_ID_KEYS, "resolved_ids"
-        if "empty_patch_ids" not in data:  # otherwise these add only predictions that the grader was not asked to run
+        if "empty_patch_ids" not in data:  # otherwise the keys above name every instance that was graded
             failed_keys += ("submitted_ids",)
     else:  # a leaderboard entry
         kind, failed_keys, resolved_key = _LISTS_RESOLVED, _LEADERBOARD_ID_KEYS, "resolved"

@@ -13,7 +13,7 @@ _MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?:print\()?[\w.]++\([^
 
 
 def has_vacuous_test(tests: str) -> bool:
-    """Whether a suite asserts a tuple, drops the result of a comparison, or does nothing but print comparisons."""
+    """Whether a suite has a line like ``assert (a, b)`` or ``f(1) == 2``, or only ones like ``print(f(1) == 2)``."""
     if len(tests) > _MAX_CHARS or not _MAY_BE_VACUOUS.search(tests):
         return False
     if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
