@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import threading
+from functools import partial
 from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any
@@ -22,7 +23,7 @@ from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, r
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
 from halo_forge.runs.spec import RunSpec
-from halo_forge.types.events import Listener, Note
+from halo_forge.types.events import Event, Listener, Note
 
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
 _END_TIMEOUT_S = 10.0  # how long the process may take to exit after its last message
@@ -72,7 +73,7 @@ def call_in_child(
             stop = threading.Event()
             stop.set()
             with contextlib.suppress(Exception):  # an interrupt may have cut a message in two
-                _listen(connection, process, listener, function=None, cancel=stop)
+                _listen(connection, process, partial(_try_listener, listener), function=None, cancel=stop)
                 process.wait(_END_TIMEOUT_S)
             raise
     if end is None:
@@ -118,6 +119,11 @@ def _listen(
                 raise UserError(f"the model's function returned a value of type {kind}; return the answer's text")
             with contextlib.suppress(OSError):
                 connection.send(str(answer))
+
+
+def _try_listener(listener: Listener, event: Event) -> None:
+    with contextlib.suppress(Exception):  # the task needs its time to stop, even if the listener fails again
+        listener(event)
 
 
 def _killed_error(status: int) -> RunKilled:

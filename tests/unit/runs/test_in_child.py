@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from halo_forge.runs.child import call_in_child, execute_in_child
-from halo_forge.types.events import Finished
+from halo_forge.types.events import Event, Finished, Progress
 from support.running import NO_CODE, RIGHT, Events, passes, spec
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -18,6 +18,19 @@ def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() ->
     run_spec = spec(model=lambda messages: RIGHT if "ok, a." in messages[0]["content"] else NO_CODE, samples=1)
     result = execute_in_child(run_spec, events, threading.Event())
     assert (passes(result), events.of(Finished)) == ({"a": (1, 1), "b": (1, 0)}, [Finished(result)])
+
+
+def test_a_listener_that_keeps_failing_lets_the_run_stop_in_order() -> None:
+    events = Events()
+
+    def listener(event: Event) -> None:
+        events(event)
+        if events.of(Progress):
+            raise BrokenPipeError
+
+    with pytest.raises(BrokenPipeError):
+        execute_in_child(spec(model=lambda messages: RIGHT), listener, threading.Event())
+    assert events.notes[-1].startswith("stopped: 0 samples judged")
 
 
 def test_an_interrupt_before_the_child_has_its_task_ends_it_quietly(capfd: pytest.CaptureFixture[str]) -> None:
