@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -27,7 +28,7 @@ def mark_unavailable(problems: ProblemSet) -> ProblemSet:
 
 
 def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_all: bool = False) -> ProblemSet:
-    """Mark problems as unjudgeable (`faults` maps ids to reasons). If that is all, it may raise `DependencyError`."""
+    """Give problems their `faults`, by id. Raises `DependencyError` if every problem gets one, unless `allow_all`."""
     if not faults:
         return problems
     if len(faults) == len(problems.problems) and not allow_all:
@@ -39,7 +40,8 @@ def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_a
 def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) -> dict[str, str]:
     """The dependencies' versions by name, for the ``tools`` setting. Raises `DependencyError` if one is missing."""
     needed = list(tasks.dependencies(problems.problems))
-    versions = store.versions(needed, problems.source)
+    is_description = " " in problems.source and not os.path.exists(problems.source)  # of rows, or of a plug-in
+    versions = store.versions(needed, "SET" if is_description else problems.source)
     states = ((dependency.name, dependency.state()) for dependency in needed)
     # An installed dependency has a remark only if its download failed, and Debian's package took its place.
     if replaced := [name for name, state in states if state is not None and state.remark]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -51,6 +52,21 @@ def test_replaced_dependencies_are_named(monkeypatch: pytest.MonkeyPatch, remark
     events = Events()
     assert dependency_versions(tasks, BOTH, events) == {one.name: "set.jsonl" for one in needed}
     assert events.notes == [f"note: {subject} Debian's, in other versions: d2 is set.jsonl"]
+
+
+@pytest.mark.parametrize(
+    ("source", "advised"),
+    [("a list", "SET"), ("a-plug-in 1.0", "SET"), ("polyglot:go", "polyglot:go"), ("my set", "'my set'")],
+)
+def test_only_a_name_or_a_path_is_advised_for_data_prepare(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, source: str, advised: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("my set").mkdir()
+    missing = store.Dependency("d", "never prepared", lambda directory: ("1", None), "D", "d")
+    tasks: Any = SimpleNamespace(dependencies=lambda problems: [missing])
+    message = refusal(dependency_versions, tasks, replace(BOTH, source=source), Events())
+    assert message == f"the dependency 'd' is not prepared; run: halo-forge data prepare {advised}"
 
 
 def test_a_cross_compiler_judges_problems_without_their_tests() -> None:
