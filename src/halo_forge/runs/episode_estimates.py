@@ -1,7 +1,7 @@
 """Estimates an agent's typical tokens and cost. The upper bound in a run's plan is often a thousand times too high.
 
 The tokens per step, and the number of steps for SWE-bench, are fitted to the means of 500 published trajectories
-(docs/reference/watching.md). The number of steps for other problems is an assumption.
+(docs/internals/agents.md). The number of steps for other problems is an assumption.
 """
 
 from __future__ import annotations
