@@ -90,7 +90,7 @@ class ProblemSet:
             return self
         selector = Selector(selection, Source(self.name, ProblemFileError))
         chosen = [position for position in range(len(self.problems)) if selector.admits(position, None)]
-        return self._subset(tuple(self.problems[position] for position in selector.ordered(chosen)))
+        return self.keeping(tuple(self.problems[position] for position in selector.ordered(chosen)))
 
     def shard(self, number: int, count: int) -> ProblemSet:
         """One of `count` parts, numbered from 1, which together have every problem once.
@@ -101,7 +101,7 @@ class ProblemSet:
         if count > len(self.problems):
             problem_count = pluralise(len(self.problems), "problem")
             raise ProblemFileError(f"the selection from {self.name} has {problem_count}, too few for {count} parts")
-        return self._subset(self.problems[number - 1 :: count])
+        return self.keeping(self.problems[number - 1 :: count])
 
     def only(self, ids: Collection[str]) -> ProblemSet:
         """The problems with these ids, in the set's order. `halo_forge.problems.ids` lists the accepted spellings.
@@ -121,13 +121,14 @@ class ProblemSet:
         if not matches_by_id:
             raise ProblemFileError(f"no id is given, so no problem of {self.name} is left")
         chosen = {matches[0] for matches in matches_by_id.values()}
-        return self._subset(tuple(problem for problem in self.problems if problem.id in chosen))
+        return self.keeping(tuple(problem for problem in self.problems if problem.id in chosen))
 
     def fitting(self, max_tokens: int) -> ProblemSet:
         """The set without the problems whose `Problem.prompt_tokens` exceed `max_tokens`. It may be empty."""
-        return self._subset(tuple(problem for problem in self.problems if (problem.prompt_tokens or 0) <= max_tokens))
+        return self.keeping(tuple(problem for problem in self.problems if (problem.prompt_tokens or 0) <= max_tokens))
 
-    def _subset(self, problems: tuple[Problem, ...]) -> ProblemSet:
+    def keeping(self, problems: tuple[Problem, ...]) -> ProblemSet:
+        """The set with only `problems`, and with the caveats that apply to them."""
         ids = tuple(problem.id for problem in self.problems)
         kept_ids = tuple(problem.id for problem in problems)
         finding_caveats = caveats_of(self.findings, self.problems)
@@ -221,7 +222,7 @@ def build_set(
             builder.is_read_whole = False
             break
     full_set = builder.problem_set(name, origin, form.limits)
-    return full_set._subset(tuple(builder.problems[index] for index in selector.ordered(admitted_positions)))
+    return full_set.keeping(tuple(builder.problems[index] for index in selector.ordered(admitted_positions)))
 
 
 class _SetBuilder:

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from halo_forge.errors import pluralise
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.findings import caveats_of
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.registry import Tasks, kind_of
@@ -21,10 +20,7 @@ def mark_unavailable(problems: ProblemSet) -> ProblemSet:
     faults = {problem.id: fault for problem in judgeable if (fault := kind_of(problem).known_fault(problem))}
     if not faults:
         return problems
-    marked = mark_unjudgeable(problems, faults, allow_all=True)
-    outdated_caveats = caveats_of(problems.findings, problems.problems)
-    other_caveats = (caveat for caveat in problems.caveats if caveat not in outdated_caveats)
-    return replace(marked, caveats=(*other_caveats, *caveats_of(problems.findings, marked.problems)))
+    return problems.keeping(mark_unjudgeable(problems, faults, allow_all=True).problems)
 
 
 def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_all: bool = False) -> ProblemSet:

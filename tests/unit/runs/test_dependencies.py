@@ -10,11 +10,12 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import ProblemSet
+from halo_forge.problems.findings import caveats_of
 from halo_forge.runs import dependencies
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.tasks.dependencies import store
-from halo_forge.types import Case, Language, Problem
+from halo_forge.types import Case, Caveat, Language, Problem
 from support.running import Events, refusal
 
 A, B = (Problem(name, "Do it.", Language.CPP) for name in "ab")
@@ -26,11 +27,11 @@ def test_a_problem_whose_package_is_missing_gets_a_fault_and_the_caveats_follow(
 ) -> None:
     assert mark_unavailable(BOTH) is BOTH
     monkeypatch.setattr(dependencies, "kind_of", {A: SimpleNamespace(known_fault={A: "no package"}.get)}.get)
-    monkeypatch.setattr(dependencies, "caveats_of", lambda findings, problems: (*findings, f"of {problems[0].fault}"))
-    fields: dict[str, Any] = {"findings": ("found",), "caveats": ("other", "found", "of None")}
-    marked = mark_unavailable(replace(BOTH, problems=(A, replace(B, fault="broken")), **fields))
+    problems, other = (A, replace(B, fault="broken")), Caveat("other", "It stays.")
+    marked = mark_unavailable(replace(BOTH, problems=problems, caveats=(other, *caveats_of((), problems))))
     assert [problem.fault for problem in marked.problems] == ["no package", "broken"]
-    assert list(map(str, marked.caveats)) == ["other", "found", "of no package"]
+    unjudged = "2 problems are not judged, and in no rate: no package; broken"
+    assert [caveat.what for caveat in marked.caveats] == [other.what, unjudged]
 
 
 def test_faults_must_leave_a_problem() -> None:
