@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import replace
 
 from halo_forge.errors import pluralise
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.findings import caveats_of
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.registry import Tasks, kind_of
@@ -20,14 +20,11 @@ def mark_unavailable(problems: ProblemSet) -> ProblemSet:
     faults = {problem.id: fault for problem in judgeable if (fault := kind_of(problem).known_fault(problem))}
     if not faults:
         return problems
-    marked = mark_unjudgeable(problems, faults, allow_all=True)
-    outdated_caveats = caveats_of(problems.findings, problems.problems)
-    other_caveats = (caveat for caveat in problems.caveats if caveat not in outdated_caveats)
-    return replace(marked, caveats=(*other_caveats, *caveats_of(problems.findings, marked.problems)))
+    return problems.keeping(mark_unjudgeable(problems, faults, allow_all=True).problems)
 
 
 def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_all: bool = False) -> ProblemSet:
-    """Mark problems as unjudgeable (`faults` maps ids to reasons). If that is all, it may raise `DependencyError`."""
+    """Give problems their `faults`, by id. Raises `DependencyError` if every problem gets one, unless `allow_all`."""
     if not faults:
         return problems
     if len(faults) == len(problems.problems) and not allow_all:
@@ -39,7 +36,8 @@ def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_a
 def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) -> dict[str, str]:
     """The dependencies' versions by name, for the ``tools`` setting. Raises `DependencyError` if one is missing."""
     needed = list(tasks.dependencies(problems.problems))
-    versions = store.versions(needed, problems.source)
+    is_description = " " in problems.source and not os.path.exists(problems.source)  # of rows, or of a plug-in
+    versions = store.versions(needed, "SET" if is_description else problems.source)
     states = ((dependency.name, dependency.state()) for dependency in needed)
     # An installed dependency has a remark only if its download failed, and Debian's package took its place.
     if replaced := [name for name, state in states if state is not None and state.remark]:
