@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import threading
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -178,7 +179,8 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        self._adopt_stored_defaults(self._result_file())
+        if os.path.exists(RunFiles.of(self._result_file()).run):  # a list of servers may be too long for a file name
+            self._adopt_stored_defaults(self._result_file())
         self._engine = self._open_model(dry_run)
         try:
             self._is_open = True

@@ -143,6 +143,14 @@ def test_a_run_keeps_its_revision_of_the_prompts(engine: FakeEngine) -> None:
     assert run(samples=1, output=None, fresh=True)[0].setting("sampling", "prompt_revision") == PROMPT_REVISION
 
 
+def test_a_run_on_many_servers_is_resumed_under_their_models_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    FakeEngine(ModelInfo("fake", "a server", "openai", "1.0")).install(monkeypatch)
+    servers = ",".join(f"http://127.0.0.1:{port}/v1" for port in range(8000, 8012))
+    run(model=servers, samples=1, output=None, prompt_revision=1)
+    result, events = run(model=servers, samples=2, output=None)
+    assert (result.path, events.plan.generated) == ("results/fake-p.json", 2)
+
+
 @dataclass
 class ServedEngine(FakeEngine):
     weights: JSONObject = field(default_factory=dict)
