@@ -189,6 +189,8 @@ class FromModel:
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
+            if self._spec.sampling == "model":
+                self._listener(Note(describe_sampling(self._sampling)))
             if dry_run:
                 self._report_engine_and_prompts()
             yield
@@ -365,7 +367,6 @@ class FromModel:
         source = download_model(source, self._listener, self._cancel)
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
-            self._listener(Note(describe_sampling(self._sampling)))
         prompt_bytes = longest_prompt(problems, self._sampling)
         answer_tokens = longest_answer(problems, self._sampling)
         # The prompt of a later try also contains all earlier answers and their feedback.

@@ -272,6 +272,10 @@ def test_the_models_own_sampling_settings_are_asked_for(engine: FakeEngine, monk
     assert (result.setting("sampling", "temperature"), engine.settings.top_p) == (0.25, 0.5)
     assert "0.25" in events.notes[0]
 
+    run(samples=1, sampling="model", top_p=0.5, output=None, prompt_revision=1)
+    _, events = run(samples=2, sampling="model", top_p=0.5, output=None)  # the engine is opened twice
+    assert sum("0.25" in note for note in events.notes) == 1
+
 
 def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
     choice = PromptChoice(PromptStyle.CHAT, "it has a template", thinking=True, warning="odd")
