@@ -60,7 +60,7 @@ def run(
         UserError: a mistake in the arguments or their files.
     """
     resume_hint = _RESUME_HINT
-    if callable(model) and settings.get("model_name") is None:
+    if callable(model) and not settings.get("model_name"):
         # The function may differ from that of an earlier call, so a random name keeps it from reusing those samples.
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"

@@ -362,7 +362,7 @@ class FromModel:
         if not isinstance(source, ModelSource):
             return self._open_function(source)
 
-        if spec.model_name is not None:
+        if spec.model_name:
             source = replace(source, name=spec.model_name)
         source = download_model(source, self._listener, self._cancel)
         if spec.sampling == "model":

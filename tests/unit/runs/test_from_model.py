@@ -75,6 +75,11 @@ def test_the_engine_is_sized_for_all_tries_loaded_once_and_closed(engine: FakeEn
     assert result.timing.load_time == load_time
 
 
+def test_an_empty_name_leaves_the_model_its_own(engine: FakeEngine) -> None:
+    plan(model_name="")
+    assert engine.opened_with[0].source.name == "m"
+
+
 def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine) -> None:
     engine.info = replace(engine.info, stages=("sft",))
     _, events = run(samples=1)
