@@ -1,4 +1,4 @@
-"""Supplies a run with existing samples from a file or folder. `FromFile` has the same methods as `FromModel`."""
+"""Supplies a run with existing samples from a file or folder. `execute` uses `FromFile` like `FromModel`."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def _model_of_run(samples: Path) -> str | None:
     """The name of the model, if `samples` is the file of a run whose result or settings are in the same folder."""
     if not samples.name.endswith(_SAMPLES_SUFFIX):
         return None
-    for suffix in (".json", ".run.json"):
+    for suffix in (".json", "", ".run.json"):  # a result such as v1.5 has no .json
         sibling = samples.with_name(samples.name.removesuffix(_SAMPLES_SUFFIX) + suffix)
         with contextlib.suppress(OSError, ValueError):
             match read_document(sibling):

@@ -140,10 +140,10 @@ def test_samples_that_are_added_while_the_file_is_judged_are_left_for_later() ->
     assert events.notes == ["note: s.jsonl grew meanwhile; the added samples were not judged"]
 
 
-@pytest.mark.parametrize("kept", ["r.json", "r.run.json"])
+@pytest.mark.parametrize("kept", ["r.json", "r", "r.run.json"])
 def test_the_samples_of_a_run_keep_the_name_of_its_model(kept: str) -> None:
     model = {"model": {"name": "mine"}}
-    write_lines(kept, [{"run": model} if kept == "r.json" else model])
+    write_lines(kept, [model if kept == "r.run.json" else {"run": model}])
     write_lines("r.samples.jsonl", SAMPLES[:1])
     assert run(samples_file="r.samples.jsonl", output="again.json")[0].model == "mine"
 
