@@ -162,6 +162,8 @@ def several(value: object) -> Any:
     """The values of a repeatable option as a tuple. A single string or path becomes a tuple of one item."""
     if isinstance(value, str | os.PathLike):
         return (value,)
+    if isinstance(value, set | frozenset):  # its order differs between processes, so the run could not be resumed
+        return tuple(sorted(value, key=str))
     return tuple(value) if isinstance(value, Iterable) else value
 
 

@@ -58,6 +58,10 @@ def test_values_are_normalised() -> None:
     assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
 
 
+def test_a_set_of_values_has_the_same_order_in_every_process() -> None:
+    assert spec(stop=set("fedcbahg")).stop == tuple("abcdefgh")
+
+
 def test_a_day_may_be_a_date() -> None:
     assert spec(since=date(2025, 1, 2), until=date(2025, 3, 4)) == spec(since="2025-01-02", until="2025-03-04")
 
