@@ -206,6 +206,7 @@ def _assignments(value: object, option: str, form: str) -> dict[str, str]:
     assigned: dict[str, str] = {}
     for text in several(value) if isinstance(value, Iterable) else (value,):
         key, equals, setting = str(text).partition("=")
+        key = key.strip()
         if not (key and equals):
             raise UserError(f"{option} {quote(str(text))}: give {form}")
         if key in assigned:
