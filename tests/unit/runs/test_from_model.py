@@ -277,7 +277,10 @@ def test_the_models_own_sampling_settings_are_asked_for(engine: FakeEngine, monk
     assert (result.setting("sampling", "temperature"), engine.settings.top_p) == (0.25, 0.5)
     assert "0.25" in events.notes[0]
 
-    run(samples=1, sampling="model", top_p=0.5, output=None, prompt_revision=1)
+    run(samples=1, sampling="model", top_p=0.5, output=None)
+    stored = read_json("results/fake-p.run.json")
+    stored["sampling"]["prompt_revision"] = 1
+    write_lines("results/fake-p.run.json", [stored])
     _, events = run(samples=2, sampling="model", top_p=0.5, output=None)  # the engine is opened twice
     assert sum("0.25" in note for note in events.notes) == 1
 
