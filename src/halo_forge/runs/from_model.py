@@ -250,10 +250,8 @@ class FromModel:
     def _report_engine_and_prompts(self) -> None:
         if self._engine_reason is not None:
             self._listener(opening_notes.engine_note(self._engine, self._engine_reason, is_expected=self._is_as_asked))
-        if self._weights is not None and self._weights.borrowed_tokenizer is not None:
-            self._listener(
-                Note(f"note: {self._weights.path} has no tokenizer, and gets that of {self._weights.tokenizer}")
-            )
+        if (weights := self._weights) is not None and weights.borrowed_tokenizer is not None:
+            self._listener(Note(f"note: {weights.path} has no tokenizer, and gets that of {weights.tokenizer}"))
         choice = with_name_warning(prompt_choice(self._engine), self._engine.info.source)
         for note in opening_notes.prompt_notes(choice, self._sampling, self._spec.sampling_settings()):
             self._listener(note)
@@ -301,10 +299,8 @@ class FromModel:
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
         stored = self._kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
-        if self._is_open:
-            engine = engine_plan(self._engine)
-        else:
-            engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
+        engine_name = self._model.engine if isinstance(self._model, ModelSource) else "function"
+        engine = engine_plan(self._engine) if self._is_open else EnginePlan(engine_name)
         workload = self.workload(problems)
         plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
         episodes = self._episode_plan(plan.samples - plan.generated)
@@ -383,7 +379,7 @@ class FromModel:
         )
         engine = open_engine(request)
         has_fallen_back = engine.info.engine == source.otherwise
-        self._request = (fallback(request) or request) if has_fallen_back else request
+        self._request = (fallback(request) or request) if has_fallen_back else request  # don't retry an unfit engine
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
         if is_fill_in_the_middle and not isinstance(engine, Sampler):
             engine = self._with_fim_template(engine, self._request)
