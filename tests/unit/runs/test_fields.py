@@ -43,6 +43,7 @@ def test_request_fields_are_json_or_plain_words() -> None:
     parsed = {"a": "org/flex", "b": True, "c": None, "d": "none", "e": 1, "f": {"x": "y=z"}}
     assert fields.parse_request_fields(typed) == fields.parse_request_fields(parsed) == parsed
     assert fields.parse_request_fields(["a=24h", "b=über", "c=1e3"]) == {"a": "24h", "b": "über", "c": 1000}
+    assert fields.parse_request_fields('a = {"b": 1}') == {"a": {"b": 1}}
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
 
 
@@ -56,6 +57,10 @@ def test_values_are_normalised() -> None:
     assert spec(time_limit=2).judge_config(Limits(memory_mb=99)).limits == Limits(cpu_s=2, memory_mb=99)
     assert spec(python="env/bin/python").judge_config(Limits(cpu_s=9)).python == "env/bin/python"
     assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
+
+
+def test_a_set_of_values_has_the_same_order_in_every_process() -> None:
+    assert spec(stop=set("fedcbahg")).stop == tuple("abcdefgh")
 
 
 def test_a_day_may_be_a_date() -> None:

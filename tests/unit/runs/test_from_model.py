@@ -75,6 +75,11 @@ def test_the_engine_is_sized_for_all_tries_loaded_once_and_closed(engine: FakeEn
     assert result.timing.load_time == load_time
 
 
+def test_an_empty_name_leaves_the_model_its_own(engine: FakeEngine) -> None:
+    plan(model_name="")
+    assert engine.opened_with[0].source.name == "m"
+
+
 def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine) -> None:
     engine.info = replace(engine.info, stages=("sft",))
     _, events = run(samples=1)
@@ -141,6 +146,14 @@ def test_a_run_keeps_its_revision_of_the_prompts(engine: FakeEngine) -> None:
     assert f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}" in events.notes
     assert engine.closes == len(engine.opened_with) == 3
     assert run(samples=1, output=None, fresh=True)[0].setting("sampling", "prompt_revision") == PROMPT_REVISION
+
+
+def test_a_run_on_many_servers_is_resumed_under_their_models_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    FakeEngine(ModelInfo("fake", "a server", "openai", "1.0")).install(monkeypatch)
+    servers = ",".join(f"http://127.0.0.1:{port}/v1" for port in range(8000, 8012))
+    run(model=servers, samples=1, output=None, prompt_revision=1)
+    result, events = run(model=servers, samples=2, output=None)
+    assert (result.path, events.plan.generated) == ("results/fake-p.json", 2)
 
 
 @dataclass
@@ -263,6 +276,13 @@ def test_the_models_own_sampling_settings_are_asked_for(engine: FakeEngine, monk
     result, events = run(samples=1, sampling="model", top_p=0.5)
     assert (result.setting("sampling", "temperature"), engine.settings.top_p) == (0.25, 0.5)
     assert "0.25" in events.notes[0]
+
+    run(samples=1, sampling="model", top_p=0.5, output=None)
+    stored = read_json("results/fake-p.run.json")
+    stored["sampling"]["prompt_revision"] = 1
+    write_lines("results/fake-p.run.json", [stored])
+    _, events = run(samples=2, sampling="model", top_p=0.5, output=None)  # the engine is opened twice
+    assert sum("0.25" in note for note in events.notes) == 1
 
 
 def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
