@@ -59,7 +59,7 @@ _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
-_NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop", "stop_after_code")
+_NOT_FOR_AGENTS = ("tries", "feedback", "protocol", "few_shot", "stop", "stop_after_code")
 _NOT_FOR_FIM = (
     *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
     "stop_after_code",
@@ -204,6 +204,20 @@ class RunSettings(ScoreSettings, frozen=True):
     agent_program: PathName | None = None
     max_steps: Annotated[int | None, at_least(1)] = None
 
+    # This comes first, so that no other check asks for an option that an agent refuses.
+    @model_validator(mode="after")
+    def _check_agent_settings(self) -> Self:
+        if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
+            raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
+        if self.is_agent:
+            agent_options = [option_of(name) for name in self.given() if name in ("agent", *AGENT_SETTINGS)]
+            self._refuse_single_answer_settings(f"leave it or {' and '.join(agent_options)} out")
+        if self.agent_program is not None and (name := self._first_given(_NOT_FOR_AGENT_PROGRAMS)):
+            raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
+        if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
+            raise UserError("an agent needs a chat; leave --prompt-style completion out")
+        return self
+
     @model_validator(mode="after")
     def _consistent(self) -> Self:
         if self.greedy and self.samples not in (None, 1):
@@ -220,10 +234,10 @@ class RunSettings(ScoreSettings, frozen=True):
             raise UserError(
                 f"--n-few-shot {self.n_few_shot} needs the examples; add --few-shot FILE, problems with a 'solution'"
             )
-        if self.few_shot is not None and self.n_few_shot is None:
-            raise UserError(f"--few-shot {self.few_shot} needs the number of examples a problem; add --n-few-shot N")
         if self.few_shot is not None and self.protocol is not None:
             raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
+        if self.few_shot is not None and self.n_few_shot is None:
+            raise UserError(f"--few-shot {self.few_shot} needs the number of examples a problem; add --n-few-shot N")
         if self.stop_after_code and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("--stop-after-code is for chat answers, and a completion has stop sequences; leave it out")
         if self.stop_after_code and self.protocol is not None:
@@ -239,19 +253,6 @@ class RunSettings(ScoreSettings, frozen=True):
         if self.max_tries > 1 and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
             option = f"--protocol {self.protocol}" if protocol_has_no_chat else "--prompt-style completion"
             raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
-        return self
-
-    @model_validator(mode="after")
-    def _check_agent_settings(self) -> Self:
-        if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
-            raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
-        if self.is_agent:
-            reason = self._first_given(("agent", *AGENT_SETTINGS))
-            self._refuse_single_answer_settings(f"leave it or {option_of(str(reason))} out")
-        if self.agent_program is not None and (name := self._first_given(_NOT_FOR_AGENT_PROGRAMS)):
-            raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
-        if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
-            raise UserError("an agent needs a chat; leave --prompt-style completion out")
         return self
 
     def _refuse_single_answer_settings(self, advice: str) -> None:

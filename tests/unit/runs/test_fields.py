@@ -123,6 +123,13 @@ def test_a_range_includes_its_ends() -> None:
         ({"protocol": "evalplus", "samples": 2}, "--protocol evalplus is greedy, so all samples"),
         ({"agent": False, "max_steps": 1}, "--max-steps is for an agent, so it can't be combined with --no-agent"),
         ({"agent": True, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --agent out"),
+        ({"agent": True, "feedback": "full"}, "--feedback is for single answers, not for an agent"),
+        ({"agent": True, "few_shot": "x"}, "--few-shot is for single answers, not for an agent"),
+        ({"protocol": "evalplus", "few_shot": "x"}, "--protocol evalplus has its own prompt, without examples"),
+        (
+            {"agent": True, "max_steps": 1, "tries": 2},
+            "--tries is for single answers, not for an agent; leave it or --agent and --max-steps out",
+        ),
         ({"max_steps": 1, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --max-steps out"),
         (
             {"agent_program": "x", "system_prompt": "y"},
