@@ -4,7 +4,7 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 
 1. Would the current settings generate the same texts? If not, it is a different run.
 2. Would they give the same verdicts? If not, the texts have to be judged again.
-3. Do they add problems or samples? Then they are added to the identity. A changed problem without samples is new too.
+3. Do they add problems, tools or samples? Then the identity grows. A changed problem without samples is new too.
 """
 
 from __future__ import annotations
@@ -180,9 +180,9 @@ class Resumption:
         adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
         adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        if not (adds_problems or adds_tools or adds_samples or self.rejudges):
-            return resumed
-        return self._extended_identity(resumed, requested, hashes)
+        if adds_problems or adds_tools or adds_samples or self.rejudges:
+            return self._extended_identity(resumed, requested, hashes)
+        return resumed
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
@@ -204,11 +204,14 @@ class Resumption:
         """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
         if not _problem_changes("tests", stored["hashes"], requested):  # no need to read the samples
             return stored
-        progress, hashes = peek(files), {}
-        for kind, keys in (("hashes", progress.judged), ("prompts", progress.judged | progress.waiting)):
-            unused = requested.keys() - {self.renamed.get(problem_id, problem_id) for problem_id, _ in keys}
-            hashes[kind] = {name: value for name, value in stored[kind].items() if name not in unused}
-        return hashes
+
+        progress = peek(files)
+        unjudged = requested.keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
+        unanswered = unjudged - {self.renamed.get(name, name) for name, _ in progress.waiting}
+        return {
+            "hashes": {name: value for name, value in stored["hashes"].items() if name not in unjudged},
+            "prompts": {name: value for name, value in stored["prompts"].items() if name not in unanswered},
+        }
 
     def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
         """Raise `StoreError` if verdicts of other settings would be kept."""

@@ -5,7 +5,7 @@ and hash are therefore recorded with the count, and checked again when everythin
 time, and only the counted samples are judged. A folder must not change.
 
 When a run is resumed and the file still has the same hash, it is not counted again. If the hash differs, every sample
-that was already judged must still be in the file.
+that has a verdict must still be in the file. An unscored one may be replaced.
 """
 
 from __future__ import annotations
@@ -90,12 +90,12 @@ class CountedSamples:
 
 
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:
-    """The key of a sample in the run's file `judged` that is missing or different in `path`, if there is one."""
+    """The key of a scored sample in the run's file `judged` that is missing or different in `path`, if any."""
     problem_ids = {problem.id for problem in problems.problems}
     judged_hashes = {
         (sys.intern(stored.sample.problem_id), stored.sample.index): _content_hash(stored.sample)
         for stored in intact_lines(judged, decode_judged)
-        if stored.sample.problem_id in problem_ids and stored.verdict.score is not None  # the others are read again
+        if stored.sample.problem_id in problem_ids and stored.verdict.score is not None
     }
     if not judged_hashes:
         return None

@@ -16,14 +16,14 @@ from halo_forge.types import JSONObject, Sample
 from halo_forge.types.episode import Ending
 
 
-def step_limit(settings: JSONObject | None) -> int | None:
+def step_limit(settings: JSONObject) -> int | None:
     """The step limit in the settings of a run; ``None`` if there is none."""
-    agent = as_object(as_object(as_object(settings).get("sampling")).get("agent"))
+    agent = as_object(as_object(settings.get("sampling")).get("agent"))
     limit = agent.get("max_steps")
     return limit if type(limit) is int else None
 
 
-def raises_limit(stored: JSONObject | None, spec: RunSpec) -> bool:
+def raises_limit(stored: JSONObject, spec: RunSpec) -> bool:
     """Whether `spec` asks for a higher step limit than the stored run has.
 
     The default does not count, so that a forgotten ``--max-steps`` spends no tokens.

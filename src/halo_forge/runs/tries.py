@@ -25,8 +25,6 @@ from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.verdict import judge
 
-Generate = Callable[[Iterable[GenerationRequest]], Iterator[Sample]]
-
 
 @dataclass(frozen=True, slots=True)
 class _Failure:
@@ -51,7 +49,7 @@ class LaterTries:
     """
 
     kind: Feedback  # how much the feedback reveals
-    generate: Generate
+    generate: Callable[[Iterable[GenerationRequest]], Iterator[Sample]]
     judging: Judging
     store: RunStore
     listener: Listener

@@ -192,7 +192,7 @@ def test_only_an_explicit_higher_limit_continues_a_run() -> None:
     raising = [step_limit.raises_limit(limited(5), spec(max_steps=steps)) for steps in (None, 4, 5, 6)]
     assert raising == [False, False, False, True]
     assert not step_limit.raises_limit(limited(5), spec(max_steps=6, fresh=True))
-    assert not any(step_limit.raises_limit(stored, spec(max_steps=6)) for stored in (None, {}, limited("5")))
+    assert not any(step_limit.raises_limit(stored, spec(max_steps=6)) for stored in ({}, limited("5")))
 
 
 def test_episodes_continue_only_if_that_equals_a_run_with_the_higher_limit() -> None:
