@@ -193,15 +193,21 @@ def _is_listed_as_locked(file: os.stat_result) -> bool:
     return name in Path("/proc/locks").read_text()
 
 
-def atomic_write(path: Path, chunks: Iterable[bytes], *, locks: ExitStack | None = None) -> None:
+def atomic_write(
+    path: Path, chunks: Iterable[bytes], *, locks: ExitStack | None = None, copy_of: Path | None = None
+) -> None:
     """Replace the content of `path` atomically: a reader finds either the old or the new content, complete.
 
-    With `locks`, the new file is locked before another process can find it, and until that stack is closed.
+    With `locks`, the new file is locked before another process can find it, and until that stack is closed. It gets
+    the permissions of `copy_of`, or else of the file that it replaces.
     """
-    temporary = path.with_name(f"{_temporary_prefix(path)}{os.urandom(8).hex()}.tmp")
+    original = copy_of or path
+    temporary = path.with_name(f"{_temporary_prefix(original)}{os.urandom(8).hex()}.tmp")
     with store_errors(path, ADVICE_FOR_ANY_PATH):
         try:
             with temporary.open("xb") as file:
+                with suppress(OSError):  # there is no original, or the file system has no permissions
+                    shutil.copymode(original, temporary)
                 file.writelines(chunks)
                 file.flush()
                 os.fsync(file.fileno())
@@ -283,20 +289,21 @@ def repair_tail(path: Path, decode: Callable[[bytes], object]) -> None:
 def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ()) -> None:
     """Rename the existing files of `paths` to ``….old-1`` (or the next free number), and copy the run's identity.
 
-    The files of `copied` get such a backup too, and stay in place.
+    The files of `copied` get such a backup too, and stay in place. Empty files get no backup.
     """
     with store_errors(files.result):
         number = 1
         while any(os.path.lexists(backup_path(path, number)) for path in (*files.all(), files.tries)):
             number += 1
-        if identity := files.run.read_bytes():  # first, so that nothing is moved if the disk is full
-            atomic_write(backup_path(files.run, number), [identity])
-        for path in copied:
-            if path.exists():
-                shutil.copyfile(path, backup_path(path, number))
+
+        for path in filter(has_content, (files.run, *copied)):  # first, so that nothing is moved if the disk is full
+            with path.open("rb") as lines:
+                atomic_write(backup_path(path, number), lines, copy_of=path)
         for path in paths:
-            if path.exists():
+            if path.is_dir() or has_content(path):
                 path.rename(backup_path(path, number))
+            elif path.exists():
+                path.unlink()
 
 
 class Appender:

@@ -16,7 +16,7 @@ from halo_forge.store import (
     RunStore,
     read_samples_file,
 )
-from halo_forge.store.files import atomic_write, store_errors
+from halo_forge.store.files import atomic_write, back_up, backup_path, store_errors
 from support.storing import IDENTITY, MADE, files_in, judge, output, run_python, sample
 
 __all__ = ["output"]  # fixtures
@@ -80,6 +80,26 @@ def test_a_file_in_the_place_of_a_parent(tmp_path: Path) -> None:
 def test_a_file_that_is_not_chosen_by_output_gets_advice_without_that_option(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"too long; make it writable, or choose another path$"):
         atomic_write(tmp_path / ("n" * 300), [])
+
+
+def test_a_private_file_stays_private(output: Path) -> None:
+    with RunStore.open(output, IDENTITY) as store:
+        store.add_generated(sample(0), MADE)
+        judge(store, sample(0))
+    files = store.files
+    files.run.chmod(0o600)
+    files.samples.chmod(0o600)
+
+    atomic_write(files.samples, [files.samples.read_bytes()])
+    back_up(files, [], copied=[files.samples])
+    for path in (files.samples, backup_path(files.samples, 1), backup_path(files.run, 1)):
+        assert path.stat().st_mode & 0o777 == 0o600
+
+
+def test_an_empty_output_gets_no_backup(output: Path) -> None:
+    output.touch()  # as mktemp does
+    RunStore.open(output, IDENTITY).close()
+    assert [path.name for path in output.parent.iterdir()] == ["x.run.json"]
 
 
 def test_a_folder_that_cannot_be_copied_says_why(tmp_path: Path) -> None:
