@@ -123,10 +123,12 @@ def test_a_refused_request_ends_the_run(servers: list[Server]) -> None:
         draw([*servers, refusing])
 
 
-def test_addresses_in_a_file(tmp_path: Path) -> None:
+def test_addresses_in_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "servers.txt"
     file.write_text("\ufeffhttp://a:8000/v1\r\n\r\nhttp://b:8000/v1#tiny\r\n", encoding="utf-8")
+    monkeypatch.setenv("HOME", str(tmp_path))
     found = parse_addresses(f"@{file}", {})
+    assert parse_addresses("@~/servers.txt", {}) == found
     assert [(address.base, address.model) for address in found] == [
         ("http://a:8000/v1", "tiny"), ("http://b:8000/v1", "tiny"),
     ]  # fmt: skip

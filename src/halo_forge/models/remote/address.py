@@ -7,6 +7,7 @@ key is read from ``OPENAI_API_KEY`` and nowhere else. A URL that ends in the pat
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -64,7 +65,8 @@ def read_urls(value: str, option: str) -> list[str]:
     format_hint = "write for example http://localhost:8000"
     if value.startswith("@"):
         source = Source(f"{option} {value}", ModelError)
-        with open_file(value.removeprefix("@"), source, wanted="a file with a server's address on each line") as stream:
+        path = os.path.expanduser(value.removeprefix("@"))  # a shell does not expand @~/servers.txt
+        with open_file(path, source, wanted="a file with a server's address on each line") as stream:
             urls = [line.strip() for line in read_text(stream, source).removeprefix("\ufeff").splitlines()]
         urls = [line for line in urls if line]
         if not urls:
