@@ -7,6 +7,7 @@ both.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -37,6 +38,7 @@ _MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *_PRICES, "hardware_metrics", 
 # The selection of problems and the judging must be the same for all models, so only benchmarks may set these.
 _BENCHMARK_KEYS = {*ScoreSettings.model_fields, "prompts"} - _MODEL_OR_BENCHMARK_KEYS
 _MODEL_KEYS = {"model", "model_name", "engine", "engine_option", "concurrency"}
+_URL_SECRETS = re.compile(r"(?<=://)[^/#]*@|\?\w[\w-]*=[^#,]*")  # a user with a password, or a query
 _Entries = dict[str, dict[str, Any]]  # the settings of each model or benchmark, by its name
 
 
@@ -52,8 +54,8 @@ class Suite:
 
     origin: str
     shared: dict[str, Any]
-    models: dict[str, dict[str, Any]]
-    benchmarks: dict[str, dict[str, Any]]
+    models: _Entries
+    benchmarks: _Entries
 
     @property
     def folder(self) -> Path:
@@ -78,9 +80,12 @@ class Suite:
     def is_named_by_server(self, model: str) -> bool:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
         entry = self.models[model]
-        source = str(entry["model"])
-        is_address = ("://" in source or source.startswith("@")) and "#" not in source  # with #NAME, the user names it
-        return is_address and "model_name" not in entry and model == _default_name(entry, "model")
+        source = entry["model"]
+        if not isinstance(source, str) or "model_name" in entry or model != _default_name(entry, "model"):
+            return False
+        if "#" in source:  # the user names the model, but the default name of URL#NAME,URL is no name for a table
+            return "://" in model
+        return "://" in source or source.startswith("@")
 
     def specs(self, **changes: Any) -> dict[tuple[str, str], RunSpec]:
         """The run of each model on each benchmark, model by model."""
@@ -230,7 +235,10 @@ def _top_level_entry(shared: dict[str, Any], entries: _Entries, title: str, key:
         return {}
     if entries:
         raise UserError(f"there are both {key} and {title}; make it one of the {title}")
-    return {_name_of(shared, key): {key: shared.pop(key)}}
+    try:
+        return {_name_of(shared, key): {key: shared.pop(key)}}
+    except UserError:  # its advice to add a name would not work at the top level
+        raise UserError(f"{key} takes one name or path; put anything else into {title}") from None
 
 
 def _default_name(entry: Mapping[str, Any], key: str) -> str:
@@ -250,7 +258,7 @@ def _name_of(entry: Mapping[str, Any], key: str) -> str:
     if not isinstance(value, str):
         raise UserError(f'{key} is no text; put it in quotes, or add name = "…"')
     if "://" in value:  # http://user:password@HOST/v1#MODEL gives MODEL, or else HOST
-        host = value.split("://")[1].split("/")[0].rpartition("@")[2]
-        return value.partition("#")[2] or host
+        address = _URL_SECRETS.sub("", value)
+        return address.partition("#")[2] or address.split("://")[1].split("/")[0]
     name = Path(value.removeprefix(SCRIPTED)).name.removesuffix(".gguf")
     return (stem(name) if key == "prompts" or value.startswith(SCRIPTED) else name) or value

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -90,6 +91,7 @@ def test_one_run_of_a_suite() -> None:
         (f'output = ""\n{BOTH}', "--output '' names no folder"),
         (f'output = "-"\n{BOTH}', "--output '-' names no folder"),
         (f'model = "c.gguf"\n{BOTH}', "there are both model and models"),
+        ('models = ["a"]\nprompts = ["b", "c"]', "prompts takes one name or path; put anything else into benchmarks"),
         ('models = "a.gguf"', "models has to be a list"),
         ("models = [3]", "entry 1 of models: model is no text"),
         ('models = [{name = "a"}]', "entry 1 of models: model is missing"),
@@ -120,6 +122,9 @@ def test_functions_and_lists_of_problems_need_a_name(content: dict[str, object])
         ({"model": "a.gguf", "agent_program": "x/tool.toml"}, "a in tool"),
         ({"model": "a.gguf", "agent_program": "x/tool.toml", "model_name": "mine"}, "mine"),
         ({"model": "http://a@b:c@host/v1/x"}, "host"),
+        ({"model": "http://a/v1#m,http://me:secret@b/v1#m"}, "m,http://b/v1#m"),
+        ({"model": "http://host?key=secret"}, "host"),
+        ({"model": "http://host#m@2025"}, "m@2025"),
         ({"model": "http://host#a#b"}, "a#b"),
         ({"model": "a.gguf", "name": 7}, "7"),
     ],
@@ -138,6 +143,16 @@ def test_only_a_bare_address_is_named_by_its_server() -> None:
     read = read_suite({"models": [*entries, "e.gguf", {"name": "f", "model": len}], "benchmarks": ["demo"]})
     assert [name for name in read.models if read.is_named_by_server(name)] == ["a"]
     assert [read.cell(name, "demo").get("model_name") for name in read.models] == [None, "m", "x", "d", "e", "f"]
+
+
+def test_a_function_that_holds_an_address_is_no_server() -> None:
+    read = read_suite({"models": {"mine": partial(print, "http://a/v1")}, "benchmarks": ["demo"]})
+    assert read.cell("mine", "demo")["model_name"] == "mine"
+
+
+def test_several_servers_name_their_row_and_keep_the_file_of_earlier_releases() -> None:
+    (spec,) = read_suite({"models": ["http://a/v1#m,http://b/v1#m"], "benchmarks": ["demo"]}).specs().values()
+    assert (spec.model_name, spec.output) == (None, "results/suite/demo/m-http---b-v1-m.json")
 
 
 def test_greedy_and_sampling_override_each_other() -> None:
