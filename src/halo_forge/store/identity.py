@@ -15,7 +15,7 @@ from typing import Any
 from halo_forge._util.truncate import excerpt
 from halo_forge.errors import StoreError
 from halo_forge.store.files import RunFiles, has_content
-from halo_forge.store.lines import Times
+from halo_forge.store.lines import Times, decode_line
 from halo_forge.types import JSONObject
 
 _MAX_DIFFERENCES_SHOWN = 12
@@ -104,11 +104,10 @@ def read_identity(files: RunFiles) -> JSONObject | None:
         return None
     if not raw:
         return None
-    with suppress(ValueError, RecursionError):
-        if isinstance(value := json.loads(raw), dict):
-            return value
+    with suppress(ValueError):
+        return decode_line(raw)
     raise StoreError(
-        f"{files.run} is damaged, or not a run's file; keep it aside with --fresh, or choose another --output"
+        f"{files.run} is damaged or not a run's file; move it and start over with --fresh, or choose another --output"
     )
 
 

@@ -317,7 +317,7 @@ def test_measurements_are_kept_only_with_the_texts_that_they_measured(output: Pa
 @pytest.mark.parametrize("content", ["{", "[]", "\0\0\0", "[" * 100_000])
 def test_a_damaged_identity_is_refused(output: Path, content: str) -> None:
     (output.parent / "x.run.json").write_text(content)
-    with pytest.raises(StoreError, match=r"damaged.*--fresh"):
+    with pytest.raises(StoreError, match=r"damaged.*move it and start over with --fresh"):
         RunStore.open(output, IDENTITY)
     RunStore.open(output, IDENTITY, fresh=True).close()
     assert (output.parent / "x.run.json.old-1").read_text() == content
