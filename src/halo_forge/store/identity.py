@@ -7,7 +7,7 @@ equals 1.0), everything else as JSON. Callers that know what the settings mean c
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -83,16 +83,16 @@ def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list
 
     For example ``temperature: 0.7 there, 0.2 now``. The names of nested settings are joined by dots.
     """
-    old, new = dict(_flatten(stored)), dict(_flatten(requested))
-    parents = {name[:-1] for name in old | new}
     changes = []
-    for name in old | new:
-        values = old.get(name, _ABSENT), new.get(name, _ABSENT)
-        is_filled = name in parents and (None in values or {} in values)  # its settings show the difference
-        if not is_filled and not _json_equal(*values):
+    for name in {**stored, **requested}:
+        values = stored.get(name, _ABSENT), requested.get(name, _ABSENT)
+        old, new = ({} if value in (None, _ABSENT) else value for value in values)
+        if isinstance(old, dict) and isinstance(new, dict) and (old or new):
+            changes += [f"{name}.{change}" for change in differences(old, new)]
+        elif not _json_equal(*values):
             texts = ["absent" if value is _ABSENT else json.dumps(value) for value in values]
             there, now = (excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts)
-            changes.append(f"{'.'.join(name)}: {there} there, {now} now")
+            changes.append(f"{name}: {there} there, {now} now")
     return changes
 
 
@@ -109,14 +109,6 @@ def read_identity(files: RunFiles) -> JSONObject | None:
     raise StoreError(
         f"{files.run} is damaged or not a run's file; move it and start over with --fresh, or choose another --output"
     )
-
-
-def _flatten(value: Any, name: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
-    if isinstance(value, dict) and (value or not name):  # a nested empty object is a value of its own
-        for key, inner in value.items():
-            yield from _flatten(inner, (*name, key))
-    else:
-        yield name, value
 
 
 def _json_equal(a: Any, b: Any) -> bool:

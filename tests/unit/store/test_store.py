@@ -231,7 +231,7 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
     assert str(caught.value) == (
         f"{output.parent / 'x.run.json'} belongs to a run with other settings "
         "(sampling.temperature: 0.7 there, 0.2 now; sampling.seed: 0 there, absent now; "
-        "limits: [1, 2] there, [1, 3] now; sampling.top_p: absent there, 1 now); "
+        "sampling.top_p: absent there, 1 now; limits: [1, 2] there, [1, 3] now); "
         "start over with --fresh, which keeps a backup of the stored run, or choose another --output"
     )
     assert files_in(output.parent) == before
@@ -240,6 +240,8 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
 @pytest.mark.parametrize("empty", [None, {}])
 def test_a_setting_with_settings_of_its_own_is_not_called_absent(empty: object) -> None:
     assert differences({"protocol": empty}, {"protocol": {"name": "x"}}) == ['protocol.name: absent there, "x" now']
+    assert differences({"a": empty}, {"a": {"b": {"c": 1}}}) == ["a.b.c: absent there, 1 now"]
+    assert differences({"a": True}, {"a": {"b": 1}}) == ['a: true there, {"b": 1} now']
 
 
 @pytest.mark.parametrize(
