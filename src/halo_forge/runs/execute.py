@@ -28,9 +28,7 @@ from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, pub
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
-from halo_forge.store.files import store_errors
 from halo_forge.store.identity import earlier_times
-from halo_forge.store.reopening import remove_orphaned_tries
 from halo_forge.store.resume import Quota
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, ignore
@@ -76,8 +74,6 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
 
         counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
         with resumption.open(counts.resumed, listener) as store:
-            with store_errors(source.output):
-                remove_orphaned_tries(store.files)
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = quotas is not None or _is_whole_run(store, source.scope, listener)
             has_unjudged = quotas is not None or counts.already_judged < counts.total

@@ -33,7 +33,7 @@ def stored_samples(files: RunFiles, is_selected: SampleFilter) -> Iterator[Gener
 
 
 def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> PhaseSpans:
-    """Remove the selected samples of a locked run, and their later tries. Returns the times that they took."""
+    """Remove the selected samples from each try of a locked run. Returns the times that the first tries took."""
     keys: set[SampleKey] = set()
     spans = PhaseSpans({}, {})
     with closing(StepLog(files.steps, is_finished=lambda key: False)) as log:
@@ -46,7 +46,6 @@ def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> 
     for try_files in files.of_all_tries():
         _remove(try_files, {stored.sample.key for stored in stored_samples(try_files, is_selected)})
     _remove(files, keys)
-    remove_orphaned_tries(files)
     return spans
 
 

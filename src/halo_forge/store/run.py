@@ -35,7 +35,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.pending import PendingResult
-from halo_forge.store.reopening import SampleFilter, is_refused, reopen, stored_samples
+from halo_forge.store.reopening import SampleFilter, is_refused, remove_orphaned_tries, reopen, stored_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
@@ -49,7 +49,8 @@ class RunStore:
 
     Opening repairs what a kill or a full disk left behind. The sample of an incomplete last line is missing again.
     Damaged and repeated lines are dropped, and the first of repeated lines is kept. Samples with `Outcome.JUDGE_ERROR`
-    wait to be judged again. A run that needs no repair is opened without writing anything.
+    wait to be judged again. A later try is dropped if the try before it is missing. A run that needs no repair is
+    opened without writing anything. An identity that is damaged or lost, even that of a later try, is not repaired.
 
     `add_generated` and `add_judged` are thread-safe. A failed write raises `StoreError`: the store and the file are
     then unchanged, and the store remains usable.
@@ -143,6 +144,7 @@ class RunStore:
 
             if retry_refused:
                 reopen(files, identity, is_refused)
+            remove_orphaned_tries(files)
             return cls(files, locks, identity, resume(files, on_verdict or (lambda *_: None)))
 
     def open_try(self, feedback: Feedback, number: int) -> RunStore:
