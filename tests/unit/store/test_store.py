@@ -303,6 +303,7 @@ def test_an_empty_file_as_from_mktemp_is_no_other_run(output: Path) -> None:
     with RunStore.open(output, IDENTITY) as store:
         store.write_result({"total": 1})
     assert json.loads(output.read_text()) == {"total": 1}
+    assert not list(output.parent.glob("*.old-1"))
 
 
 @pytest.mark.parametrize("has_text", [False, True])
