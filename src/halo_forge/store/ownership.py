@@ -154,10 +154,13 @@ def set_aside_from(folder: Path, outputs: Iterable[Output]) -> None:
     paths = [output.path for output in outputs if output.path.parent == folder and output.path.exists()]
     if not paths:
         return
-    if Path.cwd().is_relative_to(_real(folder)):
-        raise StoreError(f"{_real(folder)} cannot be kept aside from within; go up, and give --output from there")
+    folder = _real(folder)
+    if os.path.ismount(folder):  # its backup would be on another file system
+        raise StoreError(f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as --output")
+    if Path.cwd().is_relative_to(folder):
+        raise StoreError(f"{folder} cannot be kept aside from within; go up, and give --output from there")
 
-    backup = free_backup_path(_real(folder))
+    backup = free_backup_path(folder)
     with store_errors(backup):
         backup.mkdir()
         for path in reversed(paths):

@@ -69,6 +69,15 @@ def test_only_declared_files_are_set_aside() -> None:
     assert [Path(f"out.old-{number}/x").read_text() for number in (1, 2)] == ["first", "second"]
 
 
+def test_nothing_is_set_aside_from_a_mount_point(monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("out").mkdir()
+    Path("out/x").touch()
+    monkeypatch.setattr("os.path.ismount", lambda path: path.name == "out")  # mounting needs privileges
+    with pytest.raises(StoreError, match="out is a mount point"):
+        set_aside_from(Path("out"), [ours("out/x")])
+    assert os.listdir() == ["out"]
+
+
 def test_a_temporary_file_replaces_nothing() -> None:
     Path("x.tmp").write_text("mine")
     atomic_write(Path("x"), [b"new"])
