@@ -231,7 +231,7 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
     assert str(caught.value) == (
         f"{output.parent / 'x.run.json'} belongs to a run with other settings "
         "(sampling.temperature: 0.7 there, 0.2 now; sampling.seed: 0 there, absent now; "
-        "limits: [1, 2] there, [1, 3] now; sampling.top_p: absent there, 1 now); "
+        "sampling.top_p: absent there, 1 now; limits: [1, 2] there, [1, 3] now); "
         "start over with --fresh, which keeps a backup of the stored run, or choose another --output"
     )
     assert files_in(output.parent) == before
@@ -240,6 +240,8 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
 @pytest.mark.parametrize("empty", [None, {}])
 def test_a_setting_with_settings_of_its_own_is_not_called_absent(empty: object) -> None:
     assert differences({"protocol": empty}, {"protocol": {"name": "x"}}) == ['protocol.name: absent there, "x" now']
+    assert differences({"a": empty}, {"a": {"b": {"c": 1}}}) == ["a.b.c: absent there, 1 now"]
+    assert differences({"a": True}, {"a": {"b": 1}}) == ['a: true there, {"b": 1} now']
 
 
 @pytest.mark.parametrize(
@@ -301,6 +303,7 @@ def test_an_empty_file_as_from_mktemp_is_no_other_run(output: Path) -> None:
     with RunStore.open(output, IDENTITY) as store:
         store.write_result({"total": 1})
     assert json.loads(output.read_text()) == {"total": 1}
+    assert not list(output.parent.glob("*.old-1"))
 
 
 @pytest.mark.parametrize("has_text", [False, True])
@@ -317,7 +320,7 @@ def test_measurements_are_kept_only_with_the_texts_that_they_measured(output: Pa
 @pytest.mark.parametrize("content", ["{", "[]", "\0\0\0", "[" * 100_000])
 def test_a_damaged_identity_is_refused(output: Path, content: str) -> None:
     (output.parent / "x.run.json").write_text(content)
-    with pytest.raises(StoreError, match=r"damaged.*--fresh"):
+    with pytest.raises(StoreError, match=r"damaged.*move it and start over with --fresh"):
         RunStore.open(output, IDENTITY)
     RunStore.open(output, IDENTITY, fresh=True).close()
     assert (output.parent / "x.run.json.old-1").read_text() == content
