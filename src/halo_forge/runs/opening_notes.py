@@ -36,6 +36,8 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
         thinking = ""
         if choice.thinking is not None:
             reason = "by default" if settings.thinking is None else "as asked"
+            if settings.reasoning_effort is not None:  # it may switch thinking on or off
+                reason = f"with --reasoning-effort {settings.reasoning_effort}"
             thinking = f"; thinking is {'on' if choice.thinking else 'off'} {reason}"
         yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:

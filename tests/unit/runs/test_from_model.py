@@ -282,6 +282,12 @@ def test_the_note_on_the_prompts_names_thinking_only_if_the_model_has_it(thinkin
     assert list(notes) == [Note(f"prompts: chat, because why{remark}")]
 
 
+def test_thinking_that_the_reasoning_effort_switches_off_is_not_called_the_default() -> None:
+    choice, settings = PromptChoice(PromptStyle.CHAT, "why", False), SamplingSettings(reasoning_effort="none")
+    (note,) = opening_notes.prompt_notes(choice, settings, settings)
+    assert note.text.endswith("; thinking is off with --reasoning-effort none")
+
+
 def test_the_note_on_the_engine_has_its_device_and_context(engine: FakeEngine) -> None:
     vars(engine).update(device="GPU", capabilities=Capabilities(context=4096))
     assert opening_notes.engine_note(engine, "why") == Note(
