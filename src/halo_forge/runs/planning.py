@@ -94,18 +94,18 @@ class Workload:
 
     def precision(self, benchmark: str, alpha: float = ALPHA) -> Precision:
         """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
-        samples = 1 if self.sampling.temperature == 0 else self.spec.samples_each
+        is_greedy = all(self.sampling.of(problem).temperature == 0 for problem in self.problems)
         observations = len({problem.group or problem.id for problem in self.problems})
-        difference = smallest_difference(observations, samples, alpha)
+        difference = smallest_difference(observations, 1 if is_greedy else self.spec.samples_each, alpha)
         return Precision(benchmark, len(self.problems), half_width(observations), difference)
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
             return _TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
-        if problem.prompt_tokens is not None:
-            return problem.prompt_tokens
-        messages = chat_messages(problem, self.sampling)
-        return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
+        tokens = sum(estimated_tokens(message["content"]) for message in chat_messages(problem, self.sampling))
+        if problem.prompt_tokens is None:
+            return _TEMPLATE_TOKENS + tokens
+        return problem.prompt_tokens + tokens - estimated_tokens(problem.prompt)  # estimate only what the run adds
 
     def _later_tries_not_needed(self, files: RunFiles, scope: Scope) -> Iterator[_Try]:
         """Yield a later try once for each sample that does not need it: the try is stored, or an earlier one passed."""

@@ -71,6 +71,10 @@ def test_a_prompt_is_estimated_from_its_bytes_and_a_problems_own_limit_counts() 
     assert [estimated_tokens(text) for text in ("", "abc", "abcd", "ää", "\ud800")] == [0, 1, 2, 2, 1]
 
 
+def test_the_system_prompt_adds_to_a_long_context_prompt() -> None:
+    assert plan_of(workload(A, samples=1, system_prompt="x" * 60)).prompt_tokens == 100 + 20
+
+
 def test_a_function_has_no_token_limit() -> None:
     work = workload(replace(A, solution="x" * 9000), model=str, max_tokens=None, samples=1)
     assert (bounds(plan_of(work)), plan_of(work).warnings) == ((None, None, None), ())
@@ -161,6 +165,8 @@ def test_a_group_is_one_observation_and_greedy_samples_are_one_sample() -> None:
     expected = Precision("set", 12, half_width(10), smallest_difference(10, 3, 0.01))
     assert workload(*problems).precision("set", 0.01) == expected
     assert workload(*problems, temperature=0).precision("set").smallest_difference == smallest_difference(10, 1)
+    sampled = [replace(problem, sampling=SamplingOverrides(temperature=0.8)) for problem in problems]
+    assert workload(*sampled, temperature=0).precision("set", 0.01) == expected
 
     one_group = workload(*problems[:3])
     shown = repr(DryRun((plan_of(one_group),), (one_group.precision("set"),)))
