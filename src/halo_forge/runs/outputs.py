@@ -19,7 +19,7 @@ from halo_forge.runs.fields import Shard
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, store_errors
-from halo_forge.store.lines import decode_line, read_lines
+from halo_forge.store.lines import decode_line, intact_lines, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 
@@ -68,7 +68,7 @@ def run_outputs(result: Path) -> list[Output]:
         Output(files.pending, lines_with("run", "problems", "wanted")),
         Output(files.problems, lambda path: _is_copy_of_problems(files)),
         trackers_output(files),
-        Output(files.tries, lambda path: bool(files.of_all_tries()), is_folder=True),
+        Output(files.tries, lambda path: bool(files.of_all_tries()), is_folder=True),  # not ours without a try's record
     ]
     with store_errors(result):
         later_tries = files.of_all_tries()
@@ -97,7 +97,7 @@ def _is_result(path: Path) -> bool:
 def _is_copy_of_problems(files: RunFiles) -> bool:
     """A user's problem file can have the same keys, so there also has to be a run, and no key that only users write."""
     has_run = _record_output(files).is_ours() or Output(files.samples, _IS_SAMPLES).is_ours()
-    keys = decode_line(next(read_lines(files.problems))).keys()
+    keys = next(intact_lines(files.problems, decode_line), {}).keys()
     return has_run and keys >= {"id", "prompt", "language"} and keys.isdisjoint({"solution", "expected_output"})
 
 
@@ -141,6 +141,8 @@ def validate_figures_folder(figures: str | None) -> Path | None:
     """The folder for figures, checked before the work starts; ``None`` if none were requested."""
     if figures is None:
         return None
+    if figures == "":
+        raise UserError("an empty --figures does not name a folder; try --figures figures/")
     folder = Path(figures)
     check_writable(folder, f"--figures {quote_path(figures)}")
     from halo_forge.report.figures import check_installed
@@ -160,7 +162,8 @@ def check_writable(folder: Path, what: str) -> None:
     """Check that `folder` can be created and written to. `what` is the start of the error message."""
     existing = next(parent for parent in (folder, *folder.absolute().parents) if os.path.lexists(parent))
     if not existing.is_dir():
-        raise UserError(f"{what}: {existing} is a file, not a folder; choose another place")
+        kind = "file" if os.path.exists(existing) else "broken link"
+        raise UserError(f"{what}: {existing} is a {kind}, not a folder; choose another place")
     if not os.access(existing, os.W_OK):
         raise UserError(f"{what}: {existing} cannot be written to; choose another place")
 

@@ -58,6 +58,15 @@ def test_no_file_of_a_result_replaces_an_input() -> None:
         declared(model="scripted:r.samples.jsonl")
 
 
+def test_a_damaged_copy_of_the_problems_is_replaced() -> None:
+    run(samples=1)
+    copy = Path("r.problems.jsonl")
+    intact = copy.read_bytes()
+    copy.write_bytes(b"\0" + intact)
+    run(samples=1)
+    assert copy.read_bytes() == intact
+
+
 def test_a_page_replaces_only_our_own_page() -> None:
     Path("x.html").write_text('<!doctype html>\n<meta name="generator" content="halo-forge 0.1.0">')
     pages = [declared(model="m", html=typed).page for typed in ("x.html", None, "new/")]
@@ -67,7 +76,7 @@ def test_a_page_replaces_only_our_own_page() -> None:
         declared(model="m", html="x.html")
     assert "is a file, not a folder" in refusal(outputs.page_output, "p.jsonl/x/y.html")
     Path("link").symlink_to("gone")
-    assert "not a folder" in refusal(outputs.page_output, "link/y.html")
+    assert "link is a broken link, not a folder" in refusal(outputs.page_output, "link/y.html")
     assert refusal(outputs.page_output, "").startswith("an empty --html does not name a file")
 
 
@@ -79,6 +88,7 @@ def test_a_folder_has_to_be_writable(monkeypatch: pytest.MonkeyPatch) -> None:
         Path(),
     )
     assert refusal(validate_figures_folder, "p.jsonl").startswith("--figures p.jsonl: p.jsonl is a file, not a folder;")
+    assert refusal(validate_figures_folder, "").startswith("an empty --figures does not name a folder")
     assert refusal(outputs.write_file, Path("p.jsonl/x"), b"", kind=StoreError).startswith("cannot write p.jsonl/x: ")
     outputs.write_file(Path("x/y/z"), b"text")
     assert Path("x/y/z").read_bytes() == b"text"
