@@ -132,7 +132,7 @@ def merge(
     name = safe_name(stem(subject) if "samples_file" in identity else subject, problems.name)
     merged = result_file(output, f"{name}-merged")
     files = RunFiles.of(merged)
-    page = page_output(html, result_name(merged))
+    page = page_output(html, result_name(merged), creates=merged.parent)
     official = official_outputs(merged) if instance_ids(problems.problems) else []
     shard_files = [path for shard in shards for path in shard.files.all()]
     declare(reads=[source, *shard_files], writes=[*run_outputs(merged), *official, page])

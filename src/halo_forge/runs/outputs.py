@@ -39,7 +39,7 @@ class Outputs:
     def declared(cls, spec: RunSpec, result: Path, problems: Iterable[Problem] = ()) -> Outputs:
         """Check all files of the run whose result file is `result`, and return the paths of the optional ones."""
         sample_results = _sample_results_output(spec, result) if spec.results_jsonl else None
-        page = page_output(spec.html, result_name(result))
+        page = page_output(spec.html, result_name(result), creates=result.parent)
         official = official_outputs(result) if instance_ids(problems) else []
         declare(reads=spec.inputs, writes=[*run_outputs(result), *official, sample_results, page])
         return cls(path_of(sample_results), path_of(page))
@@ -126,13 +126,19 @@ def safe_name(*parts: str) -> str:
     return name.strip("-.") or "run"
 
 
-def page_output(html: str | Path | None, name: str = "report") -> Output | None:
-    """The HTML report of ``--html``, if one was requested. In a directory, it is called ``NAME.html``."""
+def page_output(html: str | Path | None, name: str = "report", *, creates: Path = Path()) -> Output | None:
+    """The HTML report of ``--html``, if one was requested. In a directory, it is called ``NAME.html``.
+
+    `creates` is the folder of the command's other outputs. It counts as a directory even if it does not exist yet.
+    """
     if html is None:
         return None
     if html == "":  # as from a shell variable that is not set
         raise UserError("an empty --html does not name a file; try --html report.html")
-    page = file_or_in_folder(str(html), f"{name.strip('.') or 'report'}.html")  # the folders . and .. have no name
+
+    file_name = f"{name.strip('.') or 'report'}.html"  # the folders . and .. have no name
+    will_be_folder = Path(os.path.realpath(creates)).is_relative_to(os.path.realpath(html))
+    page = Path(html, file_name) if will_be_folder else file_or_in_folder(str(html), file_name)
     check_writable(page.parent, f"--html {quote_path(str(html))}")
     return Output(page, head_matches(rb'<meta name="generator" content="halo-forge '), "--html")
 

@@ -22,7 +22,7 @@ from halo_forge.report.tracking.post import post
 from halo_forge.results.revisions import describe_judges, has_other_revision, rejudging_option
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
-from halo_forge.runs.outputs import Outputs, file_or_in_folder, result_name, write_file
+from halo_forge.runs.outputs import Outputs, result_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
@@ -143,7 +143,6 @@ def write_page(page: Path, result: Path, listener: Listener) -> None:
     except ResultFileError as error:
         listener(Note(f"no report: {error}"))
         return
-    page = file_or_in_folder(str(page), f"{result_name(result)}.html")  # the run may have created that folder
     write_comparison_page(page, comparison, listener)
 
 

@@ -197,7 +197,7 @@ def _prepare(
         return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
 
     ids = sorted((problem.id for problem in problems), key=shuffled_position)
-    page = page_output(settings.html, folder.name)
+    page = page_output(settings.html, folder.name, creates=folder)
     _declare_files(sides, folder, page)
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
     groups = {problem.id: problem.group or problem.id for problem in problems}

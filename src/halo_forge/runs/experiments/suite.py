@@ -131,7 +131,7 @@ def plan_suite(
 
 def declare_files(suite: Suite, specs: Mapping[_Cell, RunSpec]) -> Path | None:
     """Check the files of all cells together, since one may read what another writes. Returns the report's path."""
-    page = page_output(suite.shared.get("html"), suite.folder.name)
+    page = page_output(suite.shared.get("html"), suite.folder.name, creates=suite.folder)
     reads = [suite.origin]
     writes = [Output(suite.folder / _COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n"))]
     for spec in specs.values():

@@ -154,7 +154,7 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
     if source.path is not None and missing_download(source) is None and source.path.is_dir():
         reads += model_folders(source.path)
 
-    page = page_output(spec.html)
+    page = page_output(spec.html, creates=paths.root)
     declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
     return path_of(page)
 

@@ -198,6 +198,10 @@ def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[An
     assert (calls[0].dry_run, checked.fresh, checked.rejudge, files_in()) == (True, True, True, before)
 
 
+def test_the_report_goes_into_a_folder_that_only_the_suite_creates() -> None:
+    assert measured(suite(M, html="out", samples=1))[1].notes[-1] == "report   out/out.html"
+
+
 def test_a_mistake_in_any_cell_is_found_before_the_first_runs() -> None:
     assert refusal(measured, suite(M, "scripted:no.jsonl")) == "suite: no on p: there is no file no.jsonl"
     assert refusal(measured, suite(M, benchmarks=["no.jsonl"])).startswith("suite: m on no: ")
