@@ -90,8 +90,9 @@ class Pipeline:
         for thread in threads:
             while thread.is_alive():  # join() without a timeout would block signals
                 thread.join(_POLL_S)
-        stop = Cancelled("stopped") if self.cancel.is_set() else None
-        if (error := self._error or stop or self._engine_error) is not None:
+        if self._error is None and self.cancel.is_set():  # Ctrl-C may also be why the engine failed
+            raise Cancelled("stopped")
+        if (error := self._error or self._engine_error) is not None:
             raise error
 
     def _stopped(self) -> bool:
