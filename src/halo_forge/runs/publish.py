@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
+OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
 _RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
@@ -81,7 +82,7 @@ def deliver(
     listener(Finished(result))
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         again = f"repeat the command that judged them with {rejudging_option(result)}"
-        listener(Note(f"note: the stored verdicts come from {describe_judges(result)}; for new ones, {again}"))
+        listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; for new ones, {again}"))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {advice}"))
     if result.total_unscored:

@@ -26,6 +26,7 @@ from halo_forge.runs.execute import PARTIAL_RUN_NOTE
 from halo_forge.runs.identity import FORMAT, problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.publish import OLD_VERDICTS_NOTE
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store.files import RunFiles, store_errors
@@ -103,8 +104,8 @@ class SampledModel:
 
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
-        is_partial_run_note = isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE)
-        if not isinstance(event, Finished) and not is_partial_run_note:  # both are only about one stage
+        is_outdated_soon = isinstance(event, Note) and event.text.startswith((PARTIAL_RUN_NOTE, OLD_VERDICTS_NOTE))
+        if not isinstance(event, Finished) and not is_outdated_soon:  # both are only about one stage
             self.listener(event)
 
 

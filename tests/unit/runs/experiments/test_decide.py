@@ -261,6 +261,7 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     decision, events = decided(SAME, BAD, max_samples=1, output="out")
     assert "note: the samples of results/decide-bad-vs-same-p/same.json are used" in events.notes
     assert decision.baseline.judge_revisions == (JUDGE_REVISION,)
+    assert not any("--rejudge" in note for note in events.notes)
 
 
 def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
