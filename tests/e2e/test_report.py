@@ -140,7 +140,7 @@ def test_figures(halo: CommandLine) -> None:
     ("words", "says"),
     [
         (["x.json", "--show", "p0", "--format", "csv"], "--show prints text; leave --format out"),
-        (["x.json", "--html", ""], "is a directory"),
+        (["x.json", "--html", ""], "an empty --html does not name a file"),
         (["x.json", "--html", "other.json"], "other.json exists, and is not recognised"),
         (["x.json", "--html", "x.json"], "--html would replace x.json"),
         (["x.json", "--html", "x.samples.jsonl"], "--html would replace x.samples.jsonl"),
