@@ -22,7 +22,7 @@ from halo_forge.report.tracking.post import post
 from halo_forge.results.revisions import describe_judges, has_other_revision, rejudging_option
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
-from halo_forge.runs.outputs import Outputs, file_or_in_folder, result_name, write_file
+from halo_forge.runs.outputs import Outputs, result_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
+OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
 _RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
@@ -81,7 +82,7 @@ def deliver(
     listener(Finished(result))
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         again = f"repeat the command that judged them with {rejudging_option(result)}"
-        listener(Note(f"note: the stored verdicts come from {describe_judges(result)}; for new ones, {again}"))
+        listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; for new ones, {again}"))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {advice}"))
     if result.total_unscored:
@@ -143,7 +144,6 @@ def write_page(page: Path, result: Path, listener: Listener) -> None:
     except ResultFileError as error:
         listener(Note(f"no report: {error}"))
         return
-    page = file_or_in_folder(str(page), f"{result_name(result)}.html")  # the run may have created that folder
     write_comparison_page(page, comparison, listener)
 
 
