@@ -66,7 +66,10 @@ def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.
 
 
 def check(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
-    """Validate several runs without starting them. A `UserError` starts with the title of the invalid run."""
+    """Validate several runs without starting them. A `UserError` starts with the title of the invalid run.
+
+    Except in a dry run, no model's context is known, so the plan includes long-context problems that will not fit.
+    """
     specs = request.specs
     # Group the runs by benchmark, because loading the problems and checking the verifiers is slow.
     titles_by_benchmark: dict[str, list[str]] = {}
@@ -103,9 +106,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
 
 def _check_stored_problems_and_verdicts(spec: RunSpec, output: Path, judging: Judging) -> None:
     """Raise if the stored run has other problems or judging. The model is not open, so its settings count as equal."""
-    if stored := {} if spec.fresh else started_run(RunFiles.of(output)):
-        requested = stored | stored_settings(judging.identity(), judging.problems)
-        Resumption.of(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
+    if spec.fresh or not (stored := started_run(RunFiles.of(output))):
+        return
+    generation = {"model": stored.get("model"), "sampling": stored.get("sampling")}
+    requested = stored_settings(generation | judging.identity(), judging.problems)
+    Resumption.of(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:

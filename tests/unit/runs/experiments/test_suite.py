@@ -27,6 +27,7 @@ from support.running import (
     other_run,
     passes,
     problem,
+    read_json,
     refusal,
     run,
     spec,
@@ -228,6 +229,13 @@ def test_other_limits_of_a_complete_cell_are_found_before_the_first_runs() -> No
         )
     assert not Path("out/p/m.json").exists()
     assert measured(slower, rejudge=True)[0].failures == {}
+
+
+def test_the_dry_run_finds_that_a_complete_cell_had_other_packages() -> None:
+    measured(suite(BAD, samples=1))
+    record = "out/p/bad.run.json"
+    write_lines(record, [read_json(record) | {"packages": {"numpy": "2.0"}}])  # as with --python
+    assert "judged with other settings (numpy" in refusal(plan_suite, suite(BAD, samples=1), ignore, threading.Event())
 
 
 def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) -> None:
