@@ -191,11 +191,17 @@ def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, R
 
     Each cell is named on its own, because a server may have had another model for another benchmark.
     """
-    names = {cell: (suite.is_named_by_server(cell[0]) and result.model) or cell[0] for cell, result in results.items()}
+
+    def name_of(model: str, result: Result) -> str:
+        return result.model if result.model and suite.is_named_by_server(model) else model
+
     rows = {}
-    for (model, benchmark), name in names.items():
-        is_shared = any(other != model and name == other_name for (other, _), other_name in names.items())
-        rows[f"{name} ({model})" if is_shared and name != model else name, benchmark] = results[model, benchmark]
+    for (model, benchmark), result in results.items():
+        name = name_of(model, result)
+        other_names = {name_of(other, theirs) for (other, _), theirs in results.items() if other != model}
+        if name != model and name in other_names:
+            name = f"{name} ({model})"
+        rows[name, benchmark] = result
     return rows
 
 
