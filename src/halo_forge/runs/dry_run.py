@@ -77,12 +77,13 @@ def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec
 
 
 def plan_without_engines(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
-    """Plan several runs on the same problems without opening a sandbox or an engine. `specs` is keyed by title."""
+    """Check and plan runs on the same problems without opening a sandbox or an engine. `specs` is keyed by title."""
     chosen = choose_problems(next(iter(specs.values())))
     runs = []
     for title, spec in specs.items():
         source = FromModel(spec, chosen, ignore, cancel)
         with source.preview(can_open=False):
+            source.check(source.output)
             runs.append(replace(source.plan(chosen.problems), title=title))
     return DryRun(tuple(runs), (source.workload(chosen.problems).precision(chosen.problems.name, alpha),))
 

@@ -5,6 +5,7 @@ Each leaves an ordinary result in the decision's folder. Files outside that fold
 
 from __future__ import annotations
 
+import os
 import random
 import shutil
 import statistics
@@ -137,7 +138,7 @@ def _name_in_run(result: Path, name: str) -> str:
     with suppress(OSError, ValueError, LookupError, TypeError):
         url, _, served = str(read_document(result)["run"]["model"]["source"]).partition("#")
         own = str(read_document(RunFiles.of(result).run)["model"]["name"])  # a server's ignores --model-name
-        if name in map(safe_name, (own, served, url, url.removesuffix("/v1"))):
+        if name in map(safe_name, (own, served or own, url, url.removesuffix("/v1"))):
             return own
     return name
 
@@ -145,9 +146,11 @@ def _name_in_run(result: Path, name: str) -> str:
 def _copy_run(run: RunFiles, copy: RunFiles) -> None:
     with store_errors(copy.result):
         copy.result.parent.mkdir(parents=True, exist_ok=True)
-        for source, target in ((run.samples, copy.samples), (run.generated, copy.generated), (run.run, copy.run)):
-            if source.is_file():
-                shutil.copyfile(source, target)
+        # For a run of the first format, the result and the files' times decide whether changed problems are accepted.
+        for part in ("samples", "generated", "run", "result"):
+            if (source := getattr(run, part)).is_file():
+                target = shutil.copyfile(source, getattr(copy, part))
+                os.utime(target, (source.stat().st_atime, source.stat().st_mtime))
         if run.tries.is_dir():
             shutil.copytree(run.tries, copy.tries, copy_function=shutil.copyfile)
 

@@ -284,7 +284,9 @@ def _server_suffix(entry: _Entry) -> str:
 
 
 def _output_folder(output: str | Path | None, name: str) -> Path:
-    folder = Path("results", name) if output is None else Path(output)
+    if output is None:
+        return Path("results", name)
+    folder = Path(output)
     if output in ("-", "") or folder.suffix == ".json" or (os.path.exists(folder) and not folder.is_dir()):
         raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
     return folder

@@ -25,7 +25,7 @@ class DecideSettings(RunSettings, frozen=True):
 
     @model_validator(mode="after")
     def _consistent_for_decide(self) -> Self:
-        for name in self.given().keys() & NOT_FOR_DECIDE:  # the first one raises
+        if name := self._first_given(NOT_FOR_DECIDE):
             advice = "give --max-samples" if name == "samples" else "leave it out"
             raise UserError(f"{option_of(name)} is for a single run; {advice}")
         if len(self.model_name) not in (0, 2):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
 import shutil
 import threading
@@ -311,6 +312,31 @@ def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
     assert found.result == Path("results/bad--1--p.json")
 
 
+def test_a_model_named_run_is_not_taken_for_every_other() -> None:
+    run(model=BAD, samples=1, limit=1, output=None)
+    assert earlier_runs("run", spec(), load_problems("p.jsonl")) == []
+
+
+@pytest.mark.parametrize("is_finished", [True, False])
+def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: bool) -> None:
+    finished, _ = run(model=BAD, samples=1, output=None)
+    identity = read_json("results/bad-p.run.json") | {"problems": finished.run["problems"]}  # one hash for all
+    del identity["format"]
+    write_lines("results/bad-p.run.json", [identity])
+    write_problems(IDS, prompt="Say something else.")
+    os.utime("p.jsonl" if is_finished else "results/bad-p.run.json", (1, 1))
+    if not is_finished:
+        Path("results/bad-p.json").unlink()
+    _, events = decided(BAD, SAME, max_samples=1)
+    assert "note: results/bad-p.json has other weights or settings, and is not used" in events.notes
+
+
+def test_the_default_folder_may_be_named_like_a_result() -> None:
+    shutil.copy("p.jsonl", "q.json.jsonl")
+    plan = plan_decision([BAD, GOOD], "q.json.jsonl", options(), Events(), threading.Event())
+    assert plan.runs[0].output == "results/decide-bad-vs-good-q.json/bad.json"
+
+
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     resume = "have no verdict; run the same command to resume"
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
@@ -347,12 +373,14 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
         ([BAD, GOOD], {"k": 1}, "--k is for a single run; leave it out"),
         ([BAD, GOOD], {"model_name": "x"}, "--model-name is for both models; give two names, the baseline's first"),
         ([BAD, GOOD], {"engine": "nothing"}, "unknown engine 'nothing'"),
+        ([BAD, "scripted:no.jsonl"], {}, "there is no file no.jsonl"),
     ],
 )
 def test_a_mistake_is_refused_before_anything_is_sampled(
     models: list[Any], settings: dict[str, Any], message: str
 ) -> None:
     assert refusal(decided, *models, **settings).startswith(message)
+    assert not Path("results").exists()
 
 
 def test_too_few_problems_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
