@@ -105,15 +105,17 @@ def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) ->
 
 
 def split_thinking(sample: Sample) -> tuple[str, str]:
-    """A sample's thinking without its tags (empty if it has none), and its answer."""
-    text, answer = sample.text, strip_reasoning(sample.text)  # the answer that was judged
+    """A sample's thinking without its tags (empty if it has none, or misspells them), and its judged answer."""
+    text, answer, sent_apart = sample.text, strip_reasoning(sample.text), (sample.reasoning or "").strip()
     if sample.form is not SampleForm.SOLUTION or answer == text:
-        return (sample.reasoning or "").strip(), text
+        return sent_apart, text
 
     answer = (answer or "").lstrip("\n")
-    marks = thinking.marks_of(text) or thinking.THINK  # a server's template may have written the opening tag
-    thought = text.removesuffix(answer).rpartition(marks.end)[0]
-    return thought.split(marks.start, 1)[-1].removesuffix(marks.between).strip(), answer
+    before = text.removesuffix(answer)
+    closed = (marks for marks in thinking.MARKS if marks.end in before)  # a template may have written the opening tag
+    marks = thinking.marks_of(text) or next(closed, thinking.THINK)
+    thought = before.rpartition(marks.end)[0].split(marks.start, 1)[-1]
+    return thought.removesuffix(marks.between).strip() or sent_apart, answer
 
 
 def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:

@@ -89,10 +89,16 @@ def test_a_closing_tag_inside_a_program_is_not_the_end_of_thinking() -> None:
         ("<think>Cut at `</think>`.</think>\n\na", "Cut at `</think>`."),
         ("Hm.</think>a", "Hm."),
         ("\n<think></think>a", ""),
+        ("Hm.</seed:think>a", "Hm."),
+        ("Hm.[/THINK]a", "Hm."),
     ],
 )
 def test_thinking_ends_where_it_does_for_the_judge(text: str, thought: str) -> None:
     assert split_thinking(Sample("p", 0, text)) == (thought, "a")
+
+
+def test_a_leftover_tag_does_not_hide_the_thinking_that_a_server_sent_apart() -> None:
+    assert split_thinking(Sample("p", 0, "</think>\n\na", reasoning="Hm.")) == ("Hm.", "a")
 
 
 def test_a_thought_is_not_joined_to_a_tag_that_ends_with_a_word() -> None:
