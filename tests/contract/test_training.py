@@ -48,7 +48,7 @@ from halo_forge.training.job import (
 )
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
+from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Done, Note, Waiting
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
@@ -181,6 +181,7 @@ def test_a_model_that_knows_several_ends_keeps_the_one_it_wrote(model_directory:
         Sample("p", 0, "Hm.\n</think>\n\nhello"),
         Sample("p", 0, "<|channel|>analysis<|message|>Hm.<|end|><|start|>assistant<|channel|>final<|message|>hello"),
         Sample("p", 0, "hello", reasoning="Hm."),
+        Sample("p", 0, "<think>Hm.</think>hello", SampleForm.COMPLETION),  # it is judged as a chat answer
     ],
 )
 @pytest.mark.parametrize(

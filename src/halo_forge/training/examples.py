@@ -90,7 +90,8 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     """Another model's sample as a training example. Its thinking is kept only if the student thinks too."""
     request = prompt_for(problem, tokenizer.settings)
     prompt = tokenizer.encode(request)
-    thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
+    form = reclassify_completion(problem, sample).form  # a teacher may answer a completion prompt as in a chat
+    thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample), form=form))
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
     answer = _encode_answer(tokenizer, request, text)
