@@ -72,7 +72,7 @@ def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) ->
         if is_one_set or not overlap((*parts.train, *parts.dev), parts.test):  # the dev set is a part of one set too
             advice += ", or give such problems the same 'concept'"
         raise ProblemFileError(f"problem {example} ({pluralise(len(pairs), 'such problem')}); {advice}")
-    listener(Note(f"note: {pluralise(len(pairs), 'duplicate is', 'duplicates are')} left out of training: {example}"))
+    listener(Note(f"note: {pluralise(len(pairs), 'duplicate is', 'duplicates are')} left out: {example}"))
     return replace(parts, train=train, dev=dev)
 
 

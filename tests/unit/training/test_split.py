@@ -14,7 +14,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.training.held_out import without_duplicates
 from halo_forge.training.split import Split, concept, overlap, split
 from halo_forge.types import Problem
-from halo_forge.types.events import ignore
+from halo_forge.types.events import Note, ignore
 from support.rafting import asked, problem
 
 
@@ -138,6 +138,14 @@ def test_a_limit_counts_only_the_listed_ids(tmp_path: Path) -> None:
     assert chosen(tmp_path, last.encode(), limit=2) == [last]
     with pytest.raises(ProblemFileError, match=r"--only .*nowhere"):
         choose_problems(RunSpec(model="m", prompts="demo", only=tmp_path / "nowhere"))
+
+
+def test_a_dev_problem_that_repeats_a_test_problem_is_not_said_to_be_trained_on() -> None:
+    train = tuple(problem(word, f"Print {word}.") for word in ("red", "green", "blue", "black", "white"))
+    notes: list[Note] = []
+    parts = Split(train, (problem("d", "Print 1."),), (problem("t", "Print 9."),))
+    assert without_duplicates(parts, notes.append, is_one_set=False) == replace(parts, dev=())
+    assert notes[0].text.startswith("note: 1 duplicate is left out: 'd'")
 
 
 def test_the_advice_for_variants_within_one_set_works() -> None:
