@@ -214,7 +214,7 @@ def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float,
     """The loss at the start and at the end: the means over the first and last whole pass, or over each half.
 
     A few steps would not be enough. Answers of similar length are batched together, the longest first, so the loss of
-    single steps says more about length than about learning.
+    single steps says more about length than about learning. All steps weigh the same, also a pass's smaller last one.
     """
     window = pass_steps if len(losses) >= 2 * pass_steps else max(1, len(losses) // 2)
     end = len(losses) // window * window  # the end of the last whole window
@@ -223,9 +223,11 @@ def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float,
 
 def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
     """Raise `Diverged` if the loss of a whole training rose."""
-    # Other examples can exceed `MAX_LOSS_FACTOR` by chance, and in a part of a pass because they are shorter.
-    if len(steps) < min(2 * pass_steps, max(MIN_STEPS, pass_steps), _MIXED_STEPS):
+    # Without two passes, the halves have different examples. They then need many of them, and of all lengths.
+    enough_for_halves = max(MIN_STEPS, min(pass_steps, _MIXED_STEPS))
+    if len(steps) < min(2 * pass_steps, enough_for_halves):
         return
+
     ends = [loss_start_and_end([step.loss for step in steps], pass_steps)]
     if pass_steps > 1:  # a pass may end with a single example, which must not decide like a whole batch
         ends.append(loss_start_and_end([step.loss for step in steps if step.number % pass_steps], pass_steps - 1))
