@@ -323,7 +323,7 @@ class PhaseRunner:
         if result.total_missing:
             raise PhaseFailed(f"{output} is not complete")
         if result.total_unscored and not for_training:
-            advice = "a problem with broken tests has to be left out, see halo-forge data check"
+            advice = "a problem with broken tests has to be left out of a new run, see halo-forge data check"
             raise PhaseFailed(f"{output} is not complete ({advice})")
 
     def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
