@@ -78,9 +78,8 @@ def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
         Output(paths.corrected, beside(plan)),
         Output(paths.summary, beside(plan, document_with("chosen_cycle", "cycles"))),
         trackers_output(RunFiles.of(paths.summary)),
-        Output(paths.gguf_folder, beside(plan), is_folder=True),
     ]
-    for folder in (paths.greedy, paths.also, paths.base_dev.parent):
+    for folder in (paths.gguf_folder, paths.greedy, paths.also, paths.base_dev.parent):
         outputs.append(Output(folder, beside(plan), is_folder=True))
     results = [paths.base_dev]
     for test in paths.tests():
