@@ -75,7 +75,7 @@ def test_only_the_samples_of_the_results_are_merged(halo: CommandLine) -> None:
                                    for n in range(4)))  # fmt: skip
     answers = ["def f(): return 1", "def f(): return 2", "def f(): return 1 + 0", "def f(): return 3"]
     halo.write("answers.jsonl", *({"problem_id": str(n), "text": text} for n in range(4) for text in answers))
-    run = ("benchmark", "run", "-m", "scripted:answers.jsonl", "-p", "problems.jsonl", "--k", "1", "--samples")
+    run = ("benchmark", "run", "-m", "scripted:answers.jsonl", "-p", "problems.jsonl", "--samples")
     for samples in ("4", "2"):
         assert halo(*run, samples, "-o", "whole.json").status == 0
         for number in ("1", "2"):
@@ -83,6 +83,7 @@ def test_only_the_samples_of_the_results_are_merged(halo: CommandLine) -> None:
             assert answer.status == 0, answer.err
     answer = halo("benchmark", "merge", "part1.json", "part2.json", "-o", "merged.json")
     assert answer.status == 0, answer.err
+    assert "benchmark merge" not in answer.out  # it has no --samples, so no next step may repeat it
     assert without_times(halo.json("merged.json")) == without_times(halo.json("whole.json"))
     assert halo(*run, "4", "-o", "merged.json").status == 0  # it can be extended
     assert halo.json("merged.json")["samples"]["total"] == 16

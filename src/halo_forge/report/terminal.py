@@ -86,17 +86,20 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     return Group(*parts)
 
 
-def next_steps(result: Result, program: str, rerun: RerunCommand, *, has_page: bool) -> Iterator[tuple[str, str]]:
+def next_steps(
+    result: Result, program: str, rerun: RerunCommand | None, *, has_page: bool
+) -> Iterator[tuple[str, str]]:
     """Suggestions for the reader, most useful first: a description, and the command for it.
 
     Args:
         program: how to call ``halo-forge`` in the command.
+        rerun: ``None`` if the current command did not generate the samples, and so lacks the options for that.
         has_page: whether the user already requested an HTML page, which shows the samples.
     """
     if result.missing:  # the caveat already says how to resume, which is the only sensible next step
         return
     judged, tokens, sampling = result.samples.total, result.tokens, result.run.get("sampling")
-    if sampling is not None:  # otherwise the samples came from a file
+    if rerun and sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
         if tokens.thinking_cut and not has_completion_prompts(result.run):  # a budget needs chat prompts
             new_budget = advised_budget(limit + (budget or 0))
@@ -107,7 +110,7 @@ def next_steps(result: Result, program: str, rerun: RerunCommand, *, has_page: b
         if cut_samples > _CUT_THRESHOLD * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result, f"tokens-{2 * limit}")}
             yield "let it write more", rerun(options)
-    if result.can_continue and result.agent is not None:
+    if rerun and result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled_steps = 2 * result.setting("sampling", "agent", "max_steps")
         description = f"continue {at_limit} that reached the step limit; the others are kept"
@@ -117,7 +120,7 @@ def next_steps(result: Result, program: str, rerun: RerunCommand, *, has_page: b
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
-    if is_cheap and sampling is not None and sampling["temperature"] != 0 and max_k > result.run["samples"]:
+    if rerun and is_cheap and sampling is not None and sampling["temperature"] != 0 and max_k > result.run["samples"]:
         yield f"add samples for pass@{max_k}; existing samples are reused", rerun({"--samples": str(max_k)})
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"

@@ -41,7 +41,8 @@ def score_samples(options: ScoreOptions) -> int:
 def merge_results(options: MergeOptions) -> int:
     from halo_forge.runs.merge import merge
 
-    show = partial(_print_result, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
+    as_json = options.as_json or options.output == "-"
+    show = partial(_print_result, as_json=as_json, has_page=options.html is not None, is_merged=True)
     with Display(err(), show) as display:
         result = merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
         return _exit_status(result)
@@ -60,7 +61,9 @@ def _exit_status(result: Result) -> int:
     return NOT_DONE if result.total_missing or result.total_unscored else 0
 
 
-def _print_result(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False) -> None:
+def _print_result(
+    result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False, is_merged: bool = False
+) -> None:
     console = out()
     if as_json:
         console.file.write(json.dumps(result.model_dump(mode="json"), indent=2) + "\n")
@@ -74,5 +77,6 @@ def _print_result(result: Result, *, as_json: bool, has_page: bool, has_own_ks: 
         console.print(f"tries    {tries}/", soft_wrap=True)
     if result.swe_bench is not None:
         console.print(f"official {official_folder(Path(result.path)) / PREDICTIONS} and {REPORT}", soft_wrap=True)
-    for description, command in next_steps(result, program(), changed_command, has_page=has_page):
+    rerun = None if is_merged else changed_command
+    for description, command in next_steps(result, program(), rerun, has_page=has_page):
         suggest(console, description, command)
