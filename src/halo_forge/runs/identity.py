@@ -65,7 +65,7 @@ def prompt_hash(problem: Problem) -> str:
 
 def run_differences(first: JSONObject, other: JSONObject) -> list[str]:
     """How two stored runs differ in what decides texts and verdicts, apart from their problems."""
-    return [*differences(generation_settings(first), generation_settings(other)), *judging_differences(first, other)]
+    return [*text_differences(first, other), *judging_differences(first, other)]
 
 
 def add_engine_version(store: RunStore, version: str, listener: Listener) -> None:
@@ -142,6 +142,16 @@ def generation_settings(settings: JSONObject) -> JSONObject:
     if isinstance(shots := sampling.get("few_shot"), dict):  # the set of examples may be renamed
         sampling["few_shot"] = {name: value for name, value in shots.items() if name != "name"}
     return {"model": model, "sampling": sampling, "protocol": settings.get("protocol")}
+
+
+def text_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
+    """The differences in `generation_settings`, or else in the prompts that were chosen for the same settings."""
+    if changes := differences(generation_settings(stored), generation_settings(requested)):
+        return changes
+    # A server may have been started with another template. Earlier versions, and some servers, do not tell.
+    there, now = as_object(stored.get("model")), as_object(requested.get("model"))
+    known = [key for key in ("prompt_style", "thinking") if None not in (there.get(key), now.get(key))]
+    return differences({"model": {key: there[key] for key in known}}, {"model": {key: now[key] for key in known}})
 
 
 def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:

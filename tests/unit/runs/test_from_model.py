@@ -275,6 +275,18 @@ def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, mo
         assert (model["prompt_style"], model["thinking"]) == ("chat", True)
 
 
+def test_a_run_does_not_resume_with_other_detected_prompts(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def run_with(style: PromptStyle, thinking: bool | None) -> None:
+        monkeypatch.setattr(from_model, "prompt_choice", lambda opened: PromptChoice(style, "why", thinking))
+        run(samples=1)
+
+    run_with(PromptStyle.CHAT, True)
+    other_style = other_run('model.prompt_style: "chat" there, "completion" now')
+    assert refusal(run_with, PromptStyle.COMPLETION, None) == other_style
+    assert refusal(run_with, PromptStyle.CHAT, False) == other_run("model.thinking: true there, false now")
+    run_with(PromptStyle.CHAT, None)  # what is unknown is no difference
+
+
 @pytest.mark.parametrize(("thinking", "remark"), [(False, "; thinking is off as asked"), (None, "")])
 def test_the_note_on_the_prompts_names_thinking_only_if_the_model_has_it(thinking: bool | None, remark: str) -> None:
     choice, settings = PromptChoice(PromptStyle.CHAT, "why", thinking), SamplingSettings(thinking=False)
