@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
 from itertools import groupby, pairwise
 from operator import itemgetter
@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.files import stem
-from halo_forge.errors import ProblemFileError, ResultFileError, StoreError, pluralise, quote_path
+from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import load_problems
@@ -31,11 +31,10 @@ from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
 from halo_forge.runs.resume import FINGERPRINT, started_run
 from halo_forge.runs.tries import add_tries
-from halo_forge.store import RunFiles, RunStore, Scope
+from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
 from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
-from halo_forge.store.resume import peek
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
@@ -82,35 +81,46 @@ class _ShardResult:
             ids = {parse_stored(decode_line(line)).id for line in read_lines(files.problems)}
         except ValueError:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
-        scope = Scope(ids, result.setting("samples"))
 
-        hashes = identity["problems"]["hashes"]
+        # The run may have been started again since the result was written, with other problems or a longer file.
+        hashes = identity.get("problems", {}).get("hashes", {})
         counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
         has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
-        scored = identity.get("samples_file", {}).get("samples")  # it changes as soon as a grown file is scored
+        scored = identity.get("samples_file", {}).get("samples")
         if not has_same_problems or scored != result.setting("samples_file", "samples"):
             raise ResultFileError(f"{path} has other problems or samples than {files.run.name}; {_COPY_ADVICE}")
 
-        # A copy may have been cut off, or --rejudge may have been stopped, since the result was written.
-        for nth, counted in result.all_tries.items():
-            try_files = files if nth == 1 else files.of_try(result.feedback, nth)
-            if (stored := scope.count(peek(try_files).judged)) < counted.samples:
-                what = f"{path} counts {pluralise(counted.samples, 'verdict')} in {try_files.samples}"
-                raise ResultFileError(f"{what}, which has {stored}; {_COPY_ADVICE}")
-        return cls(result, path, files, identity, scope, number, count)
+        shard = cls(result, path, files, identity, Scope(ids, result.setting("samples")), number, count)
+        shard._check_verdicts()
+        return shard
+
+    def _check_verdicts(self) -> None:
+        """Refuse files that lack verdicts of the result, as after an incomplete copy or a stopped --rejudge."""
+        try:
+            stored = Counter(number for number, judged in self._tries() if judged.verdict.score is not None)
+        except SampleFileError as error:
+            raise ResultFileError(f"{error}; {_COPY_ADVICE}") from None
+        for number, counted in self.result.all_tries.items():
+            if stored[number] < counted.samples:
+                files = self.files if number == 1 else self.files.of_try(self.result.feedback, number)
+                what = f"{self.path} counts {pluralise(counted.samples, 'verdict')} in {files.samples}"
+                raise ResultFileError(f"{what}, which has {stored[number]}; {_COPY_ADVICE}")
+
+    def _tries(self, *, timed: bool = True) -> Iterator[tuple[int, JudgedSample]]:
+        first_tries = self.scope.of(read_samples_file(self.files.samples), timed=timed)
+        return read_tries(self.files, self.result.feedback, self.result.max_tries, first_tries)
 
     def add_to(self, store: RunStore, *, timed: bool) -> None:
         """Copy this shard's judged samples into the merged run `store`, and if `timed` their times and hardware."""
         # A run that has been started again has measured more than the samples of its result.
         is_measured = timed and self.result.hardware is not None and not self.files.pending.exists()
         sessions = read_hardware_sessions(self.files) if is_measured else []
-        store.add_run(self.scope.of(read_samples_file(self.files.samples), timed=timed), map(encode_session, sessions))
-
-        first_tries = self.scope.of(read_samples_file(self.files.samples))
-        all_tries = read_tries(self.files, self.result.feedback, self.result.max_tries, first_tries)
-        for number, tries in groupby(all_tries, itemgetter(0)):
-            if number > 1:  # the first tries were added above
-                store.add_try(self.result.feedback, number, (judged for _, judged in tries))
+        for number, tries in groupby(self._tries(timed=timed), itemgetter(0)):
+            samples = (judged for _, judged in tries)
+            if number == 1:
+                store.add_run(samples, map(encode_session, sessions))
+            else:
+                store.add_try(self.result.feedback, number, samples)
 
 
 def merge(

@@ -163,6 +163,13 @@ def test_a_shard_in_which_no_problem_fits_the_context_is_merged(monkeypatch: pyt
     assert refusal(run_shards).startswith("no problem of p fits the context of 100 tokens")
 
 
+def test_shards_whose_servers_got_different_prompts_are_refused() -> None:
+    run_shards(samples=1)
+    edit("parts/1.run.json", "model", "prompt_style", to="chat")
+    edit("parts/2.run.json", "model", "prompt_style", to="completion")
+    assert refusal(merged).endswith('model.prompt_style: "chat" there, "completion" now')
+
+
 def test_the_merged_result_has_no_times_if_one_shard_has_none() -> None:
     run(shard="1/2", output=PARTS[0], samples=3)
     assert [part.timing.generation_time is None for part in run_shards()] == [True, False]
@@ -261,6 +268,8 @@ def test_a_result_that_its_files_have_left_behind_is_refused() -> None:
 
     shutil.copy("parts/2.run.json", "parts/1.run.json")
     assert refusal(merged).startswith(message)
+    write_lines("parts/1.run.json", [{}])
+    assert refusal(merged).startswith(message)
 
 
 def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
@@ -275,6 +284,21 @@ def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
     result = merged()
     assert (passes(result), result.run, result.missing) == (passes(whole), whole.run, 0)
     assert result.timing.verification_time is not None
+
+
+@pytest.mark.parametrize("pattern", ["2.samples.jsonl", "2.tries/*.samples.jsonl"])
+def test_a_damaged_line_among_the_samples_leaves_an_earlier_merge_in_place(pattern: str) -> None:
+    run_shards(tries=2)
+    before = merged(output="all.json")
+    (file,) = Path("parts").glob(pattern)
+    file.write_text(file.read_text() + "{broken\n")
+    message = refusal(merged, output="all.json")
+    assert message.startswith(f"{file}:")
+    assert message.endswith("run the command of that shard again, and merge again")
+    assert Path("all.json").exists()
+
+    run_shards(tries=2)
+    assert merged(output="all.json").problems == before.problems
 
 
 @pytest.mark.parametrize("line", ["{broken", "{}"])
