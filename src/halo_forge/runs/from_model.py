@@ -448,6 +448,7 @@ class FromModel:
         if isinstance(self._engine, ServesWeights):
             requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
             changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
+            changes += tuple(identity.prompt_differences(stored, requested))
         if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
             changes = ()  # rejudging alone needs no model
         return Resumption.of(self.output, requested, self._spec, problems, changes)

@@ -65,7 +65,8 @@ def prompt_hash(problem: Problem) -> str:
 
 def run_differences(first: JSONObject, other: JSONObject) -> list[str]:
     """How two stored runs differ in what decides texts and verdicts, apart from their problems."""
-    return [*text_differences(first, other), *judging_differences(first, other)]
+    texts = differences(generation_settings(first), generation_settings(other)) or prompt_differences(first, other)
+    return [*texts, *judging_differences(first, other)]
 
 
 def add_engine_version(store: RunStore, version: str, listener: Listener) -> None:
@@ -144,11 +145,8 @@ def generation_settings(settings: JSONObject) -> JSONObject:
     return {"model": model, "sampling": sampling, "protocol": settings.get("protocol")}
 
 
-def text_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
-    """The differences in `generation_settings`, or else in the prompts that were chosen for the same settings."""
-    if changes := differences(generation_settings(stored), generation_settings(requested)):
-        return changes
-    # A server may have been started with another template. Earlier versions, and some servers, do not tell.
+def prompt_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
+    """The differences in the chosen prompts, which depend on how a server was started. Unknown ones are left out."""
     there, now = as_object(stored.get("model")), as_object(requested.get("model"))
     known = [key for key in ("prompt_style", "thinking") if None not in (there.get(key), now.get(key))]
     return differences({"model": {key: there[key] for key in known}}, {"model": {key: now[key] for key in known}})

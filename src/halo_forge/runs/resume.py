@@ -20,12 +20,13 @@ from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
-from halo_forge.runs.identity import FORMAT, Hashes, as_object, judging_differences, stored_hashes, text_differences
+from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
+    differences,
     different_run,
     files_with_work,
     join_differences,
@@ -194,7 +195,7 @@ class Resumption:
             hashes = self._binding_hashes(files, hashes, requested["problems"]["hashes"])
             changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
         changes += self.other_differences
-        changes += text_differences(stored, requested)
+        changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:
             raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes

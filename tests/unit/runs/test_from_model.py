@@ -275,16 +275,18 @@ def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, mo
         assert (model["prompt_style"], model["thinking"]) == ("chat", True)
 
 
-def test_a_run_does_not_resume_with_other_detected_prompts(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
-    def run_with(style: PromptStyle, thinking: bool | None) -> None:
+def test_a_server_has_to_get_the_prompts_of_the_stored_run(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def run_with(style: PromptStyle, thinking: bool | None, **settings: Any) -> None:
         monkeypatch.setattr(from_model, "prompt_choice", lambda opened: PromptChoice(style, "why", thinking))
-        run(samples=1)
+        run(samples=1, **settings)
 
+    monkeypatch.setattr(engine, "fingerprint", dict, raising=False)
     run_with(PromptStyle.CHAT, True)
     other_style = other_run('model.prompt_style: "chat" there, "completion" now')
     assert refusal(run_with, PromptStyle.COMPLETION, None) == other_style
     assert refusal(run_with, PromptStyle.CHAT, False) == other_run("model.thinking: true there, false now")
     run_with(PromptStyle.CHAT, None)  # what is unknown is no difference
+    run_with(PromptStyle.CHAT, False, rejudge=True)  # nothing is generated
 
 
 @pytest.mark.parametrize(("thinking", "remark"), [(False, "; thinking is off as asked"), (None, "")])
