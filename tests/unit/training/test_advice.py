@@ -20,6 +20,7 @@ from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher
 from halo_forge.training.trial import check_enough_steps
 from halo_forge.types import FinishReason, Outcome
+from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
 from halo_forge.types.events import Note
 from support.rafting import ACCEPTED, WRONG, candidate
 
@@ -69,6 +70,22 @@ def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidat
 def test_a_teacher_that_was_cut_off_is_advised_its_own_limit() -> None:
     said = advice(drawn(3, ACCEPTED, FinishReason.LENGTH), SelectionRules(), replace(PLAN, teacher=Teacher("big")))
     assert said.endswith("a higher --teacher-option max-tokens")
+
+
+@pytest.mark.parametrize(
+    ("ending", "is_cut", "is_advised"),
+    [(Ending.STEP_LIMIT, False, True), (Ending.FORMAT_ERRORS, True, True), (Ending.FORMAT_ERRORS, False, False)],
+)
+def test_an_agent_is_advised_the_limits_that_ended_its_episodes(ending: Ending, is_cut: bool, is_advised: bool) -> None:
+    episode = Episode(AgentFormat.TEXT, "", "", (Step("", is_cut=is_cut),), ending)
+    failed = [replace(one, sample=replace(one.sample, episode=episode)) for one in drawn(3, Outcome.NO_CODE)]
+    said = advice(failed, SelectionRules(), replace(PLAN, settings=RaftSettings(agent=True).phase_settings()))
+    assert said.endswith("a higher --max-steps or --max-tokens") == is_advised
+
+
+@pytest.mark.parametrize("finish", [FinishReason.UNKNOWN, FinishReason.FILTERED])
+def test_no_limit_is_advised_that_no_sample_has_reached(finish: FinishReason) -> None:
+    assert "max-tokens" not in advice(drawn(3, ACCEPTED, finish), SelectionRules())
 
 
 def test_references_count_towards_enough_steps() -> None:

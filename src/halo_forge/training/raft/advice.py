@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep, References
 from halo_forge.training.plan import Plan
 from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection
-from halo_forge.types import FinishReason
+from halo_forge.types import FinishReason, Sample
+from halo_forge.types.episode import Ending
 
 
 def why_nothing_was_kept(
@@ -19,15 +20,20 @@ def why_nothing_was_kept(
     dropped = select_with(plan.rules).dropped
     reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
     message = f"no sample was kept ({reasons}), so there is nothing to learn from"
-    for options, rules in _looser_rules(plan.rules):
+    looser_rules = {  # those that keep only correct samples come first
+        "--solved-above 1": replace(plan.rules, solved_above=1.0),
+        "--references unsolved": replace(plan.rules, references=References.UNSOLVED),
+        "--keep best": replace(plan.rules, keep=Keep.BEST),
+    }
+    for options, rules in looser_rules.items():
         if kept_count := len(select_with(rules).kept):
             remedy = plan.training.remedy(kept_count, plan.processes)
             all_options = options if remedy is None else f"{options} {remedy}"
             return f"{message}; resume the run (without --fresh) with {all_options}"
 
     # A wrong sample is dropped as not good enough, even if it was cut off.
-    cut_count = sum(candidate.sample.finish_reason is FinishReason.LENGTH for candidate in candidates)
-    if Dropped.CUT_OFF in dropped or 2 * cut_count > len(candidates):
+    cut_count = sum(_reached_limit(candidate.sample) for candidate in candidates)
+    if (cut_count and Dropped.CUT_OFF in dropped) or 2 * cut_count > len(candidates):
         tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
         limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
         return f"{message}; start over (--fresh) with a higher {limit}"
@@ -37,8 +43,8 @@ def why_nothing_was_kept(
     return message
 
 
-def _looser_rules(rules: SelectionRules) -> Iterator[tuple[str, SelectionRules]]:
-    """Looser rules for the selection, each with its option. Those that keep only correct samples come first."""
-    yield "--solved-above 1", replace(rules, solved_above=1.0)
-    yield "--references unsolved", replace(rules, references=References.UNSOLVED)
-    yield "--keep best", replace(rules, keep=Keep.BEST)
+def _reached_limit(sample: Sample) -> bool:
+    """Whether the limit on tokens or on steps has ended a sample."""
+    if (episode := sample.episode) is None:
+        return sample.finish_reason is FinishReason.LENGTH
+    return episode.ending is Ending.STEP_LIMIT or any(step.is_cut for step in episode.steps[-1:])
