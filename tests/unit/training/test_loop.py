@@ -222,6 +222,14 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
+def test_the_deleted_result_of_a_cycle_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The summary reads the teacher's cost from it, and the sham the size of the first round."""
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    result.unlink()
+    cycles(replace(PLAN, revision=1, teacher=Teacher("big")), tmp_path).draw(1)
+    assert [spec.output for spec in specs] == [str(result)]
+
+
 def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
     RunFiles.of(drawn(tmp_path, kept=3, unscored=0)).run.write_text(json.dumps({"format": FORMAT - 1}))
