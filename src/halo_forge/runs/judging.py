@@ -180,11 +180,13 @@ def open_judging(
             listener(Note("no sandbox: the programs will run with your own rights (--unsafe)", alarming=True))
         _check_commands(problems, settings.verifier)
         languages = frozenset(problem.language for problem in problems.problems if problem.custom is None)
-        if unknown := languages - verifier.languages:
+        readable = {problem.language for problem in problems.problems if problem.fault is None}
+        if unknown := (languages & readable) - verifier.languages:  # an unreadable problem is marked as Python
             raise UserError(
                 f"verifier '{settings.verifier}' cannot judge {', '.join(sorted(unknown))} "
                 f"(it knows {', '.join(sorted(verifier.languages))}); leave --verifier out to choose by language"
             )
+        languages &= verifier.languages
         tools = dict(verifier.prepare(languages))
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it

@@ -183,6 +183,21 @@ def test_the_verifiers_language_holds_in_a_merge_an_export_and_a_training() -> N
     assert {problem.language for problem in _choose_problems(spec, ignore).parts.train} == {Language.BASH}
 
 
+def test_an_unreadable_row_has_no_language_for_the_verifier(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.training.raft.execute.check_installed", lambda: None)
+    tests = {"language": "bash", "input_output": {"inputs": ["1\n"], "outputs": ["ok\n"]}}
+    for name, words in (("p.jsonl", "abcdef"), ("other.jsonl", "xy")):
+        rows = [{"id": word, "question": f"Print {word * 3}."} | tests for word in words]
+        write_lines(name, [*rows, {"id": "unreadable", "question": f"Guess {name}.", "input_mode": "file"} | tests])
+    spec = FullSpec(model="m", prompts="p.jsonl", verifier="bash", also_test=["other.jsonl"])
+    (other,) = _checked_problems(spec, ignore, threading.Event(), dry_run=True).others.values()
+    assert [problem.language for problem in other.problems] == [Language.BASH] * 2
+
+    write_answers(**{word: ["```bash\necho ok\n```"] for word in "abcdef"})
+    run(verifier="bash", samples=1)
+    assert [line["outcome"] for line in read_lines("r.samples.jsonl")] == ["accepted"] * 6
+
+
 def test_a_set_of_also_test_gets_the_verifiers_language(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("halo_forge.training.raft.execute.check_installed", lambda: None)
     write_problems("abcdef")

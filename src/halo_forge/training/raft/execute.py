@@ -187,7 +187,7 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
 def _same_language(other: ProblemSet, problems: _Problems) -> bool:
     # A problem that could not be read is in Python, whatever the language of its set.
     languages = {problem.language for problem in problems.sets[0].problems if problem.fault is None}
-    return all(problem.language in languages for problem in other.problems)
+    return all(problem.language in languages for problem in other.problems if problem.fault is None)
 
 
 def _fit_to_run(
