@@ -49,7 +49,7 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return begun
 
 
-@pytest.mark.parametrize("given", [{"html": "out/final.json"}, {"track": ["nothing"]}])
+@pytest.mark.parametrize("given", [{"html": "out/final.json"}, {"track": ["nothing"]}, {"output": ""}])
 @pytest.mark.slow
 def test_mistakes_are_seen_before_anything_slow(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str], given: dict[str, Any]
