@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
+from halo_forge.answers.extract import extract_program
 from halo_forge.errors import Cancelled, pluralise
 from halo_forge.models.base import sample_form
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -29,7 +29,8 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
     if tokenizer.style is PromptStyle.CHAT:
-        is_prose_with_block = re.search(r"(?m)^[ \t]*```", program)  # and not a program with backticks in a string
+        code = extract_program(problem, Sample(problem.id, 0, program, form, FinishReason.STOP))
+        is_prose_with_block = "```" in program and isinstance(code, str) and code.split() != program.split()
         text = program if is_prose_with_block else f"```{problem.language.value}\n{program.rstrip()}\n```"
     elif form is SampleForm.COMPLETION and program.startswith(problem.prompt):
         text = program.removeprefix(problem.prompt)
@@ -47,7 +48,7 @@ def passing_references(
     listener: Listener,
     cancel: threading.Event,
 ) -> list[TrainingCandidate]:
-    """The references that pass their tests without looking them up. A note counts the others."""
+    """The references that pass their tests without looking them up. A note counts the others, if the set has any."""
     if all(problem.solution is None for problem in problems.problems):
         return []
 

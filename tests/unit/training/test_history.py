@@ -168,13 +168,20 @@ def test_the_folder_of_its_cycle_says_what_a_model_of_version_1_1_has_learned() 
     assert learned_at(EARLIER / "model") == []
 
 
-def test_a_reference_with_backticks_in_a_string_is_learned_in_a_code_block() -> None:
+@pytest.mark.parametrize(
+    ("solution", "is_program"),
+    [
+        ("print('```')", True),
+        ('def f():\r\n    """Use:\r\n\r\n    ```\r\n    f()\r\n    ```\r\n    """\r\n    return 1', True),
+        ("Here:\n```python\nprint('```')\n```", False),
+        ("Here: ```python\nprint(1)```", False),
+    ],
+)
+def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, is_program: bool) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
-    block = "```python\nprint('```')\n```"
-    for solution, text in [("print('```')\n", block), (f"Here:\n{block}", f"Here:\n{block}")]:
-        answer = as_answer(Problem("p", "Print a fence.", Language.PYTHON, solution=solution), tokenizer)
-        assert answer is not None
-        assert answer.text == text
+    answer = as_answer(Problem("p", "Print a fence.", Language.PYTHON, solution=solution), tokenizer)
+    assert answer is not None
+    assert answer.text == (f"```python\n{solution}\n```" if is_program else solution).replace("\r", "")
 
 
 @pytest.mark.slow
