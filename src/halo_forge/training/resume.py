@@ -1,6 +1,6 @@
 """Starts a RAFT run in its directory, or resumes the run that is stored there if the new plan allows that.
 
-Limits: the base model's directory is identified by its path alone, so it must not be changed during a run.
+Limits: the base model and an agent's files are identified by their paths, so they must not be changed during a run.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> i
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
         files.atomic_write(paths.plan, [encode_document(requested)])
-    _set_aside_outdated_scores(paths, plan.cycles)
+    _set_aside_outdated_scores(paths, max(plan.cycles, stored["cycles"] if stored else 0))
 
     for part in SPLITS:  # after the plan, which identifies them as ours
         if not files.has_content(paths.ids(part)):
@@ -116,11 +116,11 @@ def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
-    is_tested = any(test.final.exists() for test in paths.tests())
-    changeable = ("control",) if is_tested else _CHANGEABLE_FIELDS
-    if files_with_work(RunFiles.of(paths.cycle(1).samples)):
-        return changeable
-    return (*changeable, "teacher")  # so that a wrong address can be corrected
+    if any(test.final.exists() for test in paths.tests()):
+        return ("control",)
+    if any(files_with_work(RunFiles.of(paths.cycle(number).samples)) for number in (1, 2)):  # cycle 1 may be deleted
+        return _CHANGEABLE_FIELDS
+    return (*_CHANGEABLE_FIELDS, "teacher")  # so that a wrong address can be corrected
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:

@@ -280,6 +280,23 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
     assert (tmp_path / "out.old-1" / final.samples.name).exists() != is_kept
 
 
+def test_an_interrupted_final_test_starts_again_if_a_deleted_cycle_is_given_up(tmp_path: Path) -> None:
+    (tmp_path / "out").mkdir()
+    place = begun(tmp_path / "out", done=2)
+    started = RunFiles.of(place.final).run
+    started.write_text("{}\n")
+    claim(place, replace(PLAN, cycles=2))
+    assert not started.exists()
+
+
+@pytest.mark.parametrize("result", ["cycle_2/samples.json", "final.json"])
+def test_the_teacher_is_fixed_by_later_work_if_the_first_cycle_was_deleted(tmp_path: Path, result: str) -> None:
+    place = begun(tmp_path, done=0)
+    (tmp_path / result).write_text("{}")
+    with pytest.raises(StoreError, match=r"teacher\.model"):
+        check_resumable(place, replace(PLAN, teacher=Teacher("big")), knows_base=True)
+
+
 def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(tmp_path: Path) -> None:
     place = begun(tmp_path, done=1)
     for number in (1, 2):
