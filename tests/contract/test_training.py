@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import TrainingError
+from halo_forge.errors import TrainingError, UserError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.prompts import prompt_for
@@ -48,6 +48,7 @@ from halo_forge.training.job import (
 )
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
+from halo_forge.training.resources import training_memory
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
 from halo_forge.types.events import Done, Note, Waiting
 
@@ -130,6 +131,13 @@ def losses(given: Job) -> list[float]:
 
 
 # What counts in the loss
+
+
+def test_a_model_without_one_hidden_size_is_refused_in_the_plan(tmp_path: Path) -> None:
+    transformers.AutoConfig.for_model("blt").save_pretrained(tmp_path)
+    save_file({"weight": torch.zeros(1)}, tmp_path / "model.safetensors")
+    with pytest.raises(UserError, match="blt has no hidden_size"):
+        training_memory(tmp_path, tokens=100)
 
 
 def test_a_samples_own_tokens_are_learnt(model_directory: Path) -> None:

@@ -31,6 +31,8 @@ def training_memory(base: Path, tokens: int) -> tuple[float, float]:
     weights = resolve(base)
     config = read_config(weights)
     parameters, text_config = float32_bytes(weights, config) / 4, config.get_text_config()
+    if not hasattr(text_config, "hidden_size"):
+        raise UserError(f"the model type {config.model_type} has no hidden_size, which training needs; choose another")
     activations = tokens * text_config.hidden_size * (text_config.num_hidden_layers + _LAYER_VECTORS)
     floats = _WEIGHT_FACTOR * parameters + activations
     overhead = _LIBRARY_BYTES + loss_bytes(tokens, text_config.vocab_size)
