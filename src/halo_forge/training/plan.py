@@ -103,7 +103,7 @@ class Plan:
 
     @property
     def most_examples(self) -> int:
-        """How many answers the first cycle can keep."""
+        """How many answers the first cycle can keep. An episode counts once, even if it is learned in parts."""
         references = 1 if self.rules.references is References.ALL else 0
         return len(self.train) * (min(self.rules.per_problem, self.drawn.samples) + references)
 
