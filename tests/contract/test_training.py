@@ -130,14 +130,14 @@ def losses(given: Job) -> list[float]:
     return [step.loss for step in read_figures(given.place / FIGURES).steps]
 
 
-# What counts in the loss
-
-
 def test_a_model_without_one_hidden_size_is_refused_in_the_plan(tmp_path: Path) -> None:
     transformers.AutoConfig.for_model("blt").save_pretrained(tmp_path)
     save_file({"weight": torch.zeros(1)}, tmp_path / "model.safetensors")
     with pytest.raises(UserError, match="blt has no hidden_size"):
         training_memory(tmp_path, tokens=100)
+
+
+# What counts in the loss
 
 
 def test_a_samples_own_tokens_are_learnt(model_directory: Path) -> None:
