@@ -292,6 +292,16 @@ def test_a_template_does_not_split_an_answer_at_a_quoted_tag(
     assert (text.count(answer), text.count("</think>")) == (2, 4)
 
 
+@pytest.mark.parametrize("template", ["qwen3_5_nothink", "qwen3_instruct_2507_v2"])
+@pytest.mark.parametrize("answer", ['text.split("</think>")', "<think>Hm.</think>TEXT"])
+def test_a_model_that_does_not_think_learns_a_tag_beside_a_call_as_text(
+    student: Student, words: Any, tmp_path: Path, template: str, answer: str
+) -> None:
+    row = row_with_other_tools()
+    row["messages"][3]["content"] = answer
+    assert learned(read([row], student(template), tmp_path), words)[0].startswith(answer)
+
+
 def test_a_refused_prompt_with_tools_is_named_by_its_line(student: Student, tmp_path: Path) -> None:
     row = row_with_other_tools()
     row["messages"][3]["weight"] = 0

@@ -27,6 +27,7 @@ from halo_forge.types import JSONObject, thinking
 
 THOUGHT = "reasoning_content"  # the message key for the model's thinking
 _DUMMY_QUESTION = {"role": "user", "content": "?"}
+_HIDDEN_TAG = "halo-forge-hidden-tag"
 _LEFT_CONTEXT = 64  # characters before a text that may affect its first token
 
 
@@ -180,9 +181,6 @@ class _Encoder:
         """What the model has to write after `prompt`, and its end token."""
         message = self._messages[position]
         text, thought = message["content"].strip(), message.get(THOUGHT, "").strip()
-        quotes_tag = thinking.THINK.end in text and strip_reasoning(text) == text
-        if quotes_tag and self._tokenizer.thinking_marks is thinking.THINK:
-            message = {THOUGHT: ""} | message  # without this key, templates split the text at the tag
         answer = self._as_rendered(self._messages[:position], prompt, message)
         if answer is None:  # some templates rewrite earlier turns once this message is appended
             answer = self._as_rendered([_DUMMY_QUESTION], self._render([_DUMMY_QUESTION]), message)
@@ -201,13 +199,18 @@ class _Encoder:
 
     def _as_rendered(self, before: list[JSONObject], prompt: str, message: JSONObject) -> str | None:
         """What the template adds to `prompt` for `message`; ``None`` if it also changes the prompt."""
-        rendered = self._render([*before, message], is_answered=True)
+        text = message["content"]
+        # Templates split a text at </think>. Hide the tag from them unless it really ends the model's thinking.
+        if self._tokenizer.thinking_marks is None or strip_reasoning(text) == text:
+            message = message | {"content": text.replace(thinking.THINK.end, _HIDDEN_TAG)}
+        rendered = self._render([*before, message], is_answered=True).replace(_HIDDEN_TAG, thinking.THINK.end)
+
         tag = thinking.trailing_start_mark(prompt)  # the prompt may end in a <think> that the finished turn lacks
         head = prompt.removesuffix(tag)
         if not rendered.startswith(head):
             return None
 
-        answer, text = rendered.removeprefix(head), message["content"].strip()
+        answer = rendered.removeprefix(head)
         # A template may add an empty thinking block although the text has its own, or the model does not think.
         if self._tokenizer.thinking_marks is None or thinking.thinks(text):
             answer = _without_empty_thinking(answer)
