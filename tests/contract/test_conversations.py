@@ -302,6 +302,16 @@ def test_a_model_that_does_not_think_learns_a_tag_beside_a_call_as_text(
     assert learned(read([row], student(template), tmp_path), words)[0].startswith(answer)
 
 
+@pytest.mark.parametrize("template", ["qwen2_5", "qwen3"])
+@pytest.mark.parametrize(("answer", "thought"), [("a", "\n\n"), ("<think>\nHm.\n</think>\n\na", "Hm.")])
+def test_thinking_that_is_empty_or_also_in_the_text_changes_nothing(
+    student: Student, tmp_path: Path, template: str, answer: str, thought: str
+) -> None:
+    question, reply = {"role": "user", "content": "q"}, {"role": "assistant", "content": answer}
+    without = read([{"messages": [question, reply]}], student(template), tmp_path)
+    assert read([{"messages": [question, reply | {THOUGHT: thought}]}], student(template), tmp_path) == without
+
+
 def test_a_refused_prompt_with_tools_is_named_by_its_line(student: Student, tmp_path: Path) -> None:
     row = row_with_other_tools()
     row["messages"][3]["weight"] = 0

@@ -122,7 +122,7 @@ class _Encoder:
         self.remarks = Counter[Remark]()
         self._tokenizer = tokenizer
         self._conversation = conversation
-        self._messages = conversation.messages
+        self._messages = list(map(_without_redundant_thought, conversation.messages))
 
     def examples(self) -> list[Example]:
         answers, tools = self._conversation.answers, self._conversation.tools
@@ -276,6 +276,13 @@ class _Encoder:
 
 def _without_thought(message: JSONObject) -> JSONObject:
     return {key: value for key, value in message.items() if key != THOUGHT}
+
+
+def _without_redundant_thought(message: JSONObject) -> JSONObject:
+    """Drop a separate thinking that is only white space, or that the message's text starts with anyway."""
+    text = message["content"]
+    thinking_in_text = text[: thinking.answer_start(text) or 0]
+    return _without_thought(message) if message.get(THOUGHT, "").strip() in thinking_in_text else message
 
 
 def _without_empty_thinking(answer: str) -> str:
