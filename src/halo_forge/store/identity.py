@@ -86,7 +86,7 @@ def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list
     changes = []
     for name in {**stored, **requested}:
         values = stored.get(name, _ABSENT), requested.get(name, _ABSENT)
-        old, new = ({} if value in (None, _ABSENT) else value for value in values)
+        old, new = (dict[str, Any]() if value in (None, _ABSENT) else value for value in values)
         if isinstance(old, dict) and isinstance(new, dict) and (old or new):
             changes += [f"{name}.{change}" for change in differences(old, new)]
         elif not _json_equal(*values):

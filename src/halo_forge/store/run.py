@@ -331,7 +331,6 @@ def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
     """Move the files away that must not pass to the samples of this session. The run has to be locked."""
     texts = (files.samples, files.generated, files.steps)
     if is_new:  # also with --fresh
-
         # The identity stays in place until it is replaced, so that samples are never stored with another identity.
         # The trackers file is moved first, so that no tracker ever receives another run's samples.
         others = (files.hardware, files.result, files.problems, files.pending)
