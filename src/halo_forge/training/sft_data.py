@@ -42,6 +42,7 @@ from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
 from halo_forge.training.sft_rows import (
     COLUMNS,
+    ROLES,
     TURN_START,
     Columns,
     Row,
@@ -53,7 +54,6 @@ from halo_forge.training.sft_rows import (
 )
 from halo_forge.types import JSONObject, PromptStyle
 
-_ROLES = ("system", "user", "assistant", "tool")
 _REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
@@ -64,8 +64,8 @@ class _UnusableRow(Exception):
 
 
 def _validate_role(value: str) -> str:
-    if value not in _ROLES:
-        raise PydanticCustomError("role", f"is none of {', '.join(_ROLES)}; write one of them")
+    if value not in ROLES:
+        raise PydanticCustomError("role", f"is none of {', '.join(ROLES)}; write one of them")
     return value
 
 

@@ -27,12 +27,13 @@ _SYSTEM_PROMPTS = ("system", "system_prompt")
 # A row is bad if one of these is false or 0. The first two are KTO's, in TRL and LLaMA-Factory.
 _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_correct", "success", "resolved", "verified")
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
-_ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
+_ALIASES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\r?\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
+ROLES = ("system", "user", "assistant", "tool")
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
     r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
@@ -86,12 +87,13 @@ class Row:
             if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
                 return {"text": self._take("text")}
 
-        if isinstance(question, str) and _as_messages(as_objects(parse_if_json(question))):  # a list, in CSV
+        if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
-        if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
+        if None not in (question, answer) and (_is_message_list(question) or _is_message_list(answer)):  # TRL's pair
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        is_plain = question and not TURN_START.match(str(question))  # otherwise it has its system prompt already
-        if as_chat and is_plain and answer and self._present((*_SYSTEM_PROMPTS, "history")):
+        are_texts = all(isinstance(text, str) and text.strip() for text in (question, answer))
+        is_plain = are_texts and not TURN_START.match(question)  # a prompt in a template has its system prompt already
+        if as_chat and is_plain and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
@@ -208,11 +210,15 @@ def _is_answered_in(text: str, answer: str) -> bool:
 def _as_messages(value: object) -> list[Any]:
     """One or several messages as a list; empty for any other value."""
     items = value if isinstance(value, list) else [value]
-    for item in items:
-        match item:
-            case {"role": _, "content": _} | {"role": _, "tool_calls": _} | {"from": "human" | "gpt", "value": _}:
-                return items
+    for item in as_objects(items):
+        role = str(item.get("from") or item.get("role")).lower()
+        if _ALIASES.get(role, role) in ROLES and item.keys() & {"content", "value", "tool_calls"}:
+            return items
     return []
+
+
+def _is_message_list(value: object) -> bool:
+    return isinstance(value, list) and bool(_as_messages(value))
 
 
 def _as_text(value: object) -> str:
@@ -243,7 +249,7 @@ def _message(turn: Any) -> Any:
     message = {key: value for key, value in turn.items() if value is not None or key == "content"}
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
-        message["role"] = _ROLES.get(role, role)
+        message["role"] = _ALIASES.get(role, role)
     if content is None and message.get("tool_calls"):  # a call needs no text
         message["content"] = ""
     if isinstance(content, list):

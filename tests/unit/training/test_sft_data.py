@@ -249,6 +249,8 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
         "chosen": {"from": "gpt", "value": "a"},
     }
     assert read_named(file(sharegpt), "conversations", "chosen") == [("[u:q]", "a|")]
+    other_roles = {"ask": [{"from": "user", "value": "q"}], "say": [{"from": "assistant", "value": "a"}]}
+    assert read_named(file(other_roles), "ask", "say") == [("[u:q]", "a|")]
     whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
@@ -312,6 +314,9 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "'completion' must be a string"),
+        ({"instruction": "q", "response": ["a", "b"], "system": "s"}, "'completion' must be a string"),
+        ({"instruction": "q", "output": [{"name": "a"}]}, "'completion' must be a string"),
+        ({"prompt": " ", "output": "a", "system": "s"}, "'prompt' is empty"),
         ({"text": "|"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
         ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is empty"),
