@@ -170,9 +170,14 @@ def has_answers(column: str) -> bool:
 
 
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
-    """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
-    if list(map(_message, completion[: len(prompt)])) == list(map(_message, prompt)):
-        completion = completion[len(prompt) :]
+    """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
+    prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
+    starts_with_answer = any(first.get("role") == "assistant" for first in as_objects(completion[:1]))
+    for start in range(1 if starts_with_answer else len(completion)):
+        end = start + len(prompt)
+        if completion[start:end] == prompt:
+            prompt, completion = completion[:end], completion[end:]
+            break
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
 
 

@@ -257,6 +257,13 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
     assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
 
+def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., str]) -> None:
+    assert read_named(file({"ask": "q", "say": TURNS[:3]}), "ask", "say") == [("[s:s][u:q]", "a|")]
+    assert read_named(file({"ask": "r", "say": TURNS}), "ask", "say") == [("[s:s][u:q][a:a][u:r]", "b|")]
+    asked_again = {"ask": "r", "say": TURNS[2:]}
+    assert read_named(file(asked_again), "ask", "say") == [("[u:r]", "a|"), ("[u:r][a:a][u:r]", "b|")]
+
+
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
         read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
