@@ -261,17 +261,22 @@ class _Reader:
         else:
             for name, value in record.data.items():
                 if value is None or not str(value).strip():
-                    fault = "missing" if value is None else "empty"
-                    advice = "give 'prompt' and 'completion', or 'messages'"
-                    if value is None and row.unread:
-                        advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
-                    raise _UnusableRow(f"'{name}' is {fault}; {advice}")
+                    raise _UnusableRow(self._about_empty(name, value, row))
             data = checked(TextsRecord, record, self.source)
             encoded = self._text(data.text, record) if data.text else self._pair(data.prompt, data.completion, record)
         if (length := encoded.longest) > self.max_length:
             what = f"an answer has {length} tokens with its prompt, and the model was made for {self.max_length}"
             raise _UnusableRow(f"{what}; leave it out")
         return encoded
+
+    def _about_empty(self, name: str, value: object, row: Row) -> str:
+        advice = "give 'prompt' and 'completion', or 'messages'"
+        if self.columns is not None:
+            name = (self.columns.prompt if name == "prompt" else self.columns.answer)[0]
+            advice = "fill it, or leave the row out"
+        elif value is None and row.unread:
+            advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
+        return f"{quote(name)} is {'missing' if value is None else 'empty'}; {advice}"
 
     def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:

@@ -264,6 +264,11 @@ def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., st
     assert read_named(file(asked_again), "ask", "say") == [("[u:r]", "a|"), ("[u:r][a:a][u:r]", "b|")]
 
 
+def test_an_empty_named_column_is_called_by_its_name(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="1: 'say' is missing; fill it, or leave the row out"):
+        read_named(file({"id": 1, "ask": "q", "say": ""}), "ask", "say")
+
+
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
         read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
