@@ -76,6 +76,7 @@ MESSAGES: Mapping[str, str] = {
     "list_type": "must be a list, not {kind}",
     "dict_type": "must be an object, not {kind}",
     "model_type": "must be an object, not {kind}",
+    "literal_error": "must be {expected}",
     "too_short": "is empty; fill it or remove the key",
     "greater_than": "must be more than {gt:.9g}",
     "greater_than_equal": "must be {ge:.9g} or more",

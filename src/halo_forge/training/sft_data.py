@@ -107,7 +107,7 @@ class MessageRecord(StrictRecord):
 
     role: Annotated[str, AfterValidator(_validate_role)]
     content: Characters
-    weight: Literal[0, 1] = 1
+    weight: Annotated[Literal[0, 1], BeforeValidator(parse_if_json)] = 1
     tool_calls: list[CallRecord] | None = None
     tool_call_id: Characters | None = None
     name: Characters | None = None

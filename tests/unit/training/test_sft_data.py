@@ -178,6 +178,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"query": "r", "response": "b", "history": [["q", "a"]]}, [("[u:q]", "a|"), ("[u:q][a:a][u:r]", "b|")]),
         ({"prompt": TURNS[:4], "completion": TURNS[4:]}, [("[s:s][u:q][a:a][u:r]", "b|")]),
         ({"messages": [*TURNS[1:2], TURNS[2] | {"loss": False}, *TURNS[3:]]}, [("[u:q][a:a][u:r]", "b|")]),
+        ({"messages": [TURNS[1], TURNS[2] | {"weight": "1"}]}, [("[u:q]", "a|")]),
         ({"messages": TURNS[1:3], "system": "s"}, [("[s:s][u:q]", "a|")]),
         (
             {"messages": [{"role": "developer", "content": [{"type": "text", "text": "s"}]}, *TURNS[1:3]]},
@@ -349,6 +350,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' is none of system, user,"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1].tool_calls"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "function_call": {}}]}, "'messages[1].function"),
+        ({"messages": [MESSAGE, TURNS[2] | {"weight": 0.5}]}, "'messages[1].weight' must be 0 or 1"),
         ({"messages": calling()}, "'messages[1]' has tool calls, and 'tools' is missing"),
         ({"messages": calling(role="user"), "tools": TOOLS}, "'messages[1]' has tool calls; give it the role"),
         ({"messages": calling("{"), "tools": TOOLS}, "'messages[1].tool_calls[0].function.arguments' must be an obj"),
