@@ -28,7 +28,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fields import Characters, StrictRecord, Text, checked
 from halo_forge.problems.fingerprints import Fingerprint
-from halo_forge.problems.rows import has_tests
+from halo_forge.problems.rows import TEST_COLUMNS, has_tests
 from halo_forge.training.conversations import (
     THOUGHT,
     Conversation,
@@ -170,7 +170,7 @@ def as_problem_set(name: str) -> ProblemSet | None:
     if not os.path.isfile(name):  # a pipe can be read only once
         return None
 
-    source = Source(name, SampleFileError, COLUMNS)
+    source = Source(name, SampleFileError, COLUMNS | TEST_COLUMNS)
     with open_file(name, source) as stream:
         first = next(read_records(stream, source), None)
     if first is None or {"completion", "messages"} & set(map(str.lower, first.data)) or not has_tests(first.data):

@@ -568,6 +568,10 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
 
+def test_a_table_of_problems_may_have_capitals_in_its_header(file: Callable[..., str]) -> None:
+    assert as_problem_set(file("Prompt,Solution,Tests", "Write f.,def f(): return 1,assert f() == 1")) is not None
+
+
 def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: Callable[..., str]) -> None:
     unlearned = {"messages": [TURNS[3], TURNS[4] | {"weight": 0}]}
     data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
