@@ -57,7 +57,7 @@ def reward(verdict: Verdict) -> float:
 
 
 _SPACE = re.compile(r"\s")
-_DIGIT_SEPARATOR = re.compile(r"(?<=\d)'(?=\d)")  # in 1'000, which opens no literal
+_DIGIT_SEPARATOR = re.compile(r"(?<=[\da-f])'(?=[\da-f]{2})", re.IGNORECASE)  # in 1'000, but not in u8'1'
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 

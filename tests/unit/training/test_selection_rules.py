@@ -135,6 +135,8 @@ def test_spaces_in_a_string_are_no_formatting(language: Language, code: str) -> 
         (Language.JAVASCRIPT, r"const f = s => s.replace(/https:\/\//, '%s');", 2),
         (Language.JAVASCRIPT, r"const f = s => s.replace(/\/*$/, '%s');", 2),
         (Language.CPP, "int main() { int m = 1'000'000'007; // %s\n}", 1),
+        (Language.CPP, "int main() { auto m = 0xFFFF'FFFF; // %s\n}", 1),
+        (Language.CPP, "int main() { auto c = u8'1'; // %s\n}", 1),
     ],
 )
 def test_regular_expressions_and_numbers_do_not_move_comments(language: Language, code: str, count: int) -> None:
