@@ -50,6 +50,7 @@ from halo_forge.training.sft_rows import (
     chatml_messages,
     continued,
     has_answers,
+    is_blank,
     parse_if_json,
 )
 from halo_forge.types import JSONObject, PromptStyle
@@ -260,7 +261,7 @@ class _Reader:
             encoded = self._conversation(record)
         else:
             for name, value in record.data.items():
-                if value is None or not str(value).strip():
+                if is_blank(value):
                     raise _UnusableRow(self._about_empty(name, value, row))
             data = checked(TextsRecord, record, self.source)
             encoded = self._text(data.text, record) if data.text else self._pair(data.prompt, data.completion, record)

@@ -89,11 +89,12 @@ class Row:
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
-        if None not in (question, answer) and (_is_message_list(question) or _is_message_list(answer)):  # TRL's pair
+        if is_blank(question) or is_blank(answer):
+            return {"prompt": question, "completion": answer}
+        if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        are_texts = all(isinstance(text, str) and text.strip() for text in (question, answer))
-        is_plain = are_texts and not TURN_START.match(question)  # a prompt in a template has its system prompt already
-        if as_chat and is_plain and self._present((*_SYSTEM_PROMPTS, "history")):
+        is_plain = isinstance(question, str) and not TURN_START.match(question)  # a template has its own system prompt
+        if as_chat and is_plain and isinstance(answer, str) and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
@@ -167,6 +168,10 @@ class Row:
 
 def has_answers(column: str) -> bool:
     return column.lower() in _CONVERSATIONS or _ANSWER.fullmatch(column.lower()) is not None
+
+
+def is_blank(value: object) -> bool:
+    return value is None or not str(value).strip()
 
 
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:

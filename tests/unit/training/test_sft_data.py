@@ -330,6 +330,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"instruction": "q", "response": ["a", "b"], "system": "s"}, "'completion' must be a string"),
         ({"instruction": "q", "output": [{"name": "a"}]}, "'completion' must be a string"),
         ({"prompt": " ", "output": "a", "system": "s"}, "'prompt' is empty"),
+        ({"prompt": "", "completion": TURNS[2:3]}, "'prompt' is empty"),
         ({"text": "|"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
         ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is empty"),
