@@ -42,9 +42,9 @@ from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
 from halo_forge.training.sft_rows import (
     COLUMNS,
-    ROLES,
     TURN_START,
     Columns,
+    Role,
     Row,
     UnreadableRow,
     chatml_messages,
@@ -62,12 +62,6 @@ _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 
 class _UnusableRow(Exception):
     """A row has no prompt or no answer, or is too long. Most published files have a few."""
-
-
-def _validate_role(value: str) -> str:
-    if value not in ROLES:
-        raise PydanticCustomError("role", f"is none of {', '.join(ROLES)}; write one of them")
-    return value
 
 
 def _validate_json(value: JSONObject) -> JSONObject:
@@ -106,7 +100,7 @@ class CallRecord(StrictRecord):
 class MessageRecord(StrictRecord):
     """One message of a conversation. Servers and data sets have three names for its thinking."""
 
-    role: Annotated[str, AfterValidator(_validate_role)]
+    role: Role
     content: Characters
     weight: Annotated[Literal[0, 1], BeforeValidator(parse_if_json)] = 1
     tool_calls: list[CallRecord] | None = None

@@ -10,7 +10,7 @@ import json
 import math
 import re
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple, get_args
 
 from halo_forge.errors import UserError
 from halo_forge.models.messages import as_objects
@@ -33,7 +33,7 @@ _CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\r?\n(.*?)(?:<\|im_end\|>|\Z)\s*"
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
-ROLES = ("system", "user", "assistant", "tool")
+Role = Literal["system", "user", "assistant", "tool"]
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
     r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
@@ -222,7 +222,7 @@ def _as_messages(value: object) -> list[Any]:
     items = value if isinstance(value, list) else [value]
     for item in as_objects(items):
         role = str(item.get("from") or item.get("role")).lower()
-        if _ALIASES.get(role, role) in ROLES and item.keys() & {"content", "value", "tool_calls"}:
+        if _ALIASES.get(role, role) in get_args(Role) and item.keys() & {"content", "value", "tool_calls"}:
             return items
     return []
 

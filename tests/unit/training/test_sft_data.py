@@ -348,7 +348,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE, {"role": "assistant", "content": " "}]}, "'messages[1].content' is empty"),
         ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' must be a string"),
-        ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' is none of system, user,"),
+        ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' must be 'system', 'user',"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1].tool_calls"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "function_call": {}}]}, "'messages[1].function"),
         ({"messages": [MESSAGE, TURNS[2] | {"weight": 0.5}]}, "'messages[1].weight' must be 0 or 1"),
