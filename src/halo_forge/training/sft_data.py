@@ -44,7 +44,6 @@ from halo_forge.training.sft_rows import (
     COLUMNS,
     TURN_START,
     Columns,
-    Role,
     Row,
     UnreadableRow,
     chatml_messages,
@@ -100,7 +99,7 @@ class CallRecord(StrictRecord):
 class MessageRecord(StrictRecord):
     """One message of a conversation. Servers and data sets have three names for its thinking."""
 
-    role: Role
+    role: Literal["system", "user", "assistant", "tool"]
     content: Characters
     weight: Annotated[Literal[0, 1], BeforeValidator(parse_if_json)] = 1
     tool_calls: list[CallRecord] | None = None

@@ -10,7 +10,7 @@ import json
 import math
 import re
 from collections.abc import Sequence
-from typing import Any, Literal, NamedTuple, get_args
+from typing import Any, NamedTuple
 
 from halo_forge.errors import UserError
 from halo_forge.models.messages import as_objects
@@ -27,13 +27,12 @@ _SYSTEM_PROMPTS = ("system", "system_prompt")
 # A row is bad if one of these is false or 0. The first two are KTO's, in TRL and LLaMA-Factory.
 _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_correct", "success", "resolved", "verified")
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
-_ALIASES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
+_ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\r?\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
-Role = Literal["system", "user", "assistant", "tool"]
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
     r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
@@ -221,8 +220,8 @@ def _as_messages(value: object) -> list[Any]:
     """One or several messages as a list; empty for any other value."""
     items = value if isinstance(value, list) else [value]
     for item in as_objects(items):
-        role = str(item.get("from") or item.get("role")).lower()
-        if _ALIASES.get(role, role) in get_args(Role) and item.keys() & {"content", "value", "tool_calls"}:
+        has_role = "role" in item or str(item.get("from")).lower() in (*_ROLES, *_ROLES.values())
+        if has_role and item.keys() & {"content", "value", "tool_calls"}:
             return items
     return []
 
@@ -259,7 +258,7 @@ def _message(turn: Any) -> Any:
     message = {key: value for key, value in turn.items() if value is not None or key == "content"}
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
-        message["role"] = _ALIASES.get(role, role)
+        message["role"] = _ROLES.get(role, role)
     if content is None and message.get("tool_calls"):  # a call needs no text
         message["content"] = ""
     if isinstance(content, list):

@@ -252,6 +252,8 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
     assert read_named(file(sharegpt), "conversations", "chosen") == [("[u:q]", "a|")]
     other_roles = {"ask": [{"from": "user", "value": "q"}], "say": [{"from": "assistant", "value": "a"}]}
     assert read_named(file(other_roles), "ask", "say") == [("[u:q]", "a|")]
+    with pytest.raises(SampleFileError, match="role' must be"):  # and is not learned as JSON
+        read_named(file({"ask": "q", "say": [{"role": "bot", "content": "a"}]}), "ask", "say")
     whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
