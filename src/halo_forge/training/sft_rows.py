@@ -86,12 +86,14 @@ class Row:
             if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
                 return {"text": self._take("text")}
 
-        if isinstance(question, str) and _as_messages(as_objects(parse_if_json(question))):  # a list, in CSV
+        if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
-        if None not in (question, answer) and (as_objects(question) or as_objects(answer)):  # TRL's pair of messages
+        if is_blank(question) or is_blank(answer):
+            return {"prompt": question, "completion": answer}
+        if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        is_plain = question and not TURN_START.match(str(question))  # otherwise it has its system prompt already
-        if as_chat and is_plain and answer and self._present((*_SYSTEM_PROMPTS, "history")):
+        is_plain = isinstance(question, str) and not TURN_START.match(question)  # a template has its own system prompt
+        if as_chat and is_plain and isinstance(answer, str) and self._present((*_SYSTEM_PROMPTS, "history")):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
@@ -167,10 +169,19 @@ def has_answers(column: str) -> bool:
     return column.lower() in _CONVERSATIONS or _ANSWER.fullmatch(column.lower()) is not None
 
 
+def is_blank(value: object) -> bool:
+    return value is None or not str(value).strip()
+
+
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
-    """The messages of a pair. Answers in the prompt are not learned. The completion may repeat the prompt."""
-    if list(map(_message, completion[: len(prompt)])) == list(map(_message, prompt)):
-        completion = completion[len(prompt) :]
+    """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
+    prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
+    starts_with_answer = any(first.get("role") == "assistant" for first in as_objects(completion[:1]))
+    for start in range(1 if starts_with_answer else len(completion)):
+        end = start + len(prompt)
+        if completion[start:end] == prompt:
+            prompt, completion = completion[:end], completion[end:]
+            break
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
 
 
@@ -208,11 +219,15 @@ def _is_answered_in(text: str, answer: str) -> bool:
 def _as_messages(value: object) -> list[Any]:
     """One or several messages as a list; empty for any other value."""
     items = value if isinstance(value, list) else [value]
-    for item in items:
-        match item:
-            case {"role": _, "content": _} | {"role": _, "tool_calls": _} | {"from": "human" | "gpt", "value": _}:
-                return items
+    for item in as_objects(items):
+        has_role = "role" in item or str(item.get("from")).lower() in (*_ROLES, *_ROLES.values())
+        if has_role and item.keys() & {"content", "value", "tool_calls"}:
+            return items
     return []
+
+
+def _is_message_list(value: object) -> bool:
+    return isinstance(value, list) and bool(_as_messages(value))
 
 
 def _as_text(value: object) -> str:
