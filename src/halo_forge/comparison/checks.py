@@ -43,7 +43,6 @@ _UNKNOWN = object()
 
 def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> list[str]:
     """Reasons against comparing the results, one text each; empty if they may be compared."""
-    results = _quote_paths(results)
     finished = [result for result in results if result.unfinished is None]  # unfinished results are not tested anyway
     settings = _must_match(results)
     if any_token_limit:
@@ -60,12 +59,12 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
 
 def token_limits(results: Sequence[Result]) -> list[str]:
     """A note if the results have different token limits, for tables in which that is allowed."""
-    return list(_differing_settings(_quote_paths(results), {_MAX_TOKENS: "the token limits differ (max tokens)"}))
+    return list(_differing_settings(results, {_MAX_TOKENS: "the token limits differ (max tokens)"}))
 
 
 def remarks(results: Sequence[Result]) -> list[str]:
     """Differences that are allowed, and settings that are unknown, one line each."""
-    results = _quote_paths(results)
+    estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
         *_same_weights_notes(results),
@@ -79,13 +78,12 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_differing_settings(results, _may_differ(results)),
         *_sandbox_note(results),
         *_energy_note(results),
-        *(f"{r.path}: its tokens and its cost are estimates" for r in results if first_try(r).tokens.estimated),
+        *(f"{path}: its tokens and its cost are estimates" for path in estimated),
     ]
 
 
 def setting_differences(results: Sequence[Result]) -> list[str]:
     """Differences between results that should differ only in the weights: in problems, sampling or judging."""
-    results = _quote_paths(results)
     return [
         *_problem_differences(results),
         *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
@@ -95,10 +93,6 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_prompt_style_notes(results),
         *_stop_after_code_warning(results),
     ]
-
-
-def _quote_paths(results: Sequence[Result]) -> list[Result]:
-    return [result.model_copy(update={"path": quote_path(result.path)}) for result in results]
 
 
 def _written_by_us(results: Sequence[Result]) -> list[Result]:
@@ -134,7 +128,7 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
             hint = f", where {subject} missing or not judged; run its command again"
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
-            f"in {lacking.path}{hint})"
+            f"in {quote_path(lacking.path)}{hint})"
         )
     hashes = {name: {problems[name].hash for _, problems in with_counts} - {None} for name in common}
     if edited := [name for name in common if len(hashes[name]) > 1]:
@@ -268,15 +262,16 @@ def _same_judge(results: Sequence[Result]) -> bool:
 
 
 def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
+    file = quote_path(result.path)
     if result.problems is None:
-        yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against other results"
+        yield f"{file} holds totals only, no counts for each problem: it cannot be tested against other results"
     unknown = dict.fromkeys(
         "limits" if path[0] == "limits" else label
         for path, label in must_match.items()
         if _setting(result, path) is _UNKNOWN
     )
     if unknown:
-        yield f"{result.path} does not record these settings, so they were not checked: {', '.join(unknown)}"
+        yield f"{file} does not record these settings, so they were not checked: {', '.join(unknown)}"
 
 
 def _must_match(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
@@ -346,8 +341,8 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
     return f"{label}: {', '.join(parts)}"
 
 
-def _list_names(names: Sequence[str]) -> str:
-    names = [f"'{name}'" if " in " in name else name for name in names]  # "MODEL in PROGRAM" would be misread
+def _list_names(paths: Sequence[str]) -> str:
+    names = [f"'{name}'" if " in " in name else name for name in map(quote_path, paths)]  # as in "MODEL in PROGRAM"
     if len(names) > _MAX_LISTED_NAMES:
         return f"{', '.join(names[: _MAX_LISTED_NAMES - 1])} and {len(names) - _MAX_LISTED_NAMES + 1} more"
     *others, last = names
