@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
-from halo_forge.errors import pluralise, quote_path
+from halo_forge.errors import first_few, pluralise, quote_path
 from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
@@ -295,15 +295,13 @@ def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
 
 def _setting(result: Result, path: tuple[str, ...]) -> Any:
     """The value of the setting at `path`, such as ``("sampling", "top_p")``; `_UNKNOWN` if it is not recorded."""
-    value: Any = result.run
-    for step in path:
-        if not isinstance(value, dict) or step not in value:
-            return _omitted_setting(result, path)
-        value = value[step]
-    if value is None and path == _MAX_TOKENS:  # a callable model sets its own limit
+    group, name = as_object(result.setting(*path[:-1])), path[-1]
+    if name not in group:
+        return _omitted_setting(result, path)
+    if group[name] is None and path == _MAX_TOKENS:  # a callable model sets its own limit
         return _UNKNOWN
     left_out = result.setting("sampling", "left_to_server")  # stored as null, which would read as "off"
-    return "the model's own" if isinstance(left_out, list | tuple) and path[-1] in left_out else value
+    return "the model's own" if isinstance(left_out, list | tuple) and name in left_out else group[name]
 
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
@@ -344,7 +342,7 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
 def _list_names(paths: Sequence[str]) -> str:
     names = [f"'{name}'" if " in " in name else name for name in map(quote_path, paths)]  # as in "MODEL in PROGRAM"
     if len(names) > _MAX_LISTED_NAMES:
-        return f"{', '.join(names[: _MAX_LISTED_NAMES - 1])} and {len(names) - _MAX_LISTED_NAMES + 1} more"
+        return first_few(names, _MAX_LISTED_NAMES - 1)
     *others, last = names
     return f"{', '.join(others)} and {last}" if others else last
 
