@@ -8,9 +8,8 @@ are paired by problem. Most problems differ by 0 and a few by a lot. The t inter
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from operator import attrgetter
 from statistics import fmean
 
 from halo_forge.comparison.margin import grouped_interval
@@ -18,20 +17,18 @@ from halo_forge.metrics import pass_at_k
 from halo_forge.results.schema import FeedbackGain, MeanTokens, ProblemCount, Result
 from halo_forge.results.tries import counts_after
 from halo_forge.store import JudgedSample
-from halo_forge.types import Sample
 
 
 @dataclass(slots=True)
 class _TokenTally:
     """Token counts of the judged samples and their later tries, for either prompt tokens or completion tokens."""
 
-    count_of: Callable[[Sample], int | None]
     by_try: Counter[tuple[str, int]] = field(default_factory=Counter)  # by problem id and try number, from 1
     first_failed: Counter[str] = field(default_factory=Counter)  # tokens of the failed first tries, by problem id
     uncounted: set[int] = field(default_factory=set)  # the try numbers at which a sample lacks its token count
 
-    def add(self, try_number: int, judged: JudgedSample) -> None:
-        name, count = judged.sample.problem_id, self.count_of(judged.sample)
+    def add(self, try_number: int, judged: JudgedSample, count: int | None) -> None:
+        name = judged.sample.problem_id
         if count is None:
             self.uncounted.add(try_number)
         self.by_try[name, try_number] += count or 0
@@ -57,13 +54,13 @@ class _TokenTally:
         return None if 1 in self.uncounted else fmean(tokens)
 
 
-def feedback_gains(result: Result, judged: Iterable[tuple[int, JudgedSample]]) -> dict[int, FeedbackGain | None]:
+def feedback_gains(result: Result, samples: Iterable[tuple[int, JudgedSample]]) -> dict[int, FeedbackGain | None]:
     """Compute `Result.feedback_gain` from the judged samples of all tries (`halo_forge.results.tries.tries_of`)."""
-    prompt, completion = _TokenTally(attrgetter("prompt_tokens")), _TokenTally(attrgetter("n_tokens"))
-    for try_number, sample in judged:
-        if try_number > 1 or sample.verdict.score is not None:  # the rate counts a later try without a verdict too
-            prompt.add(try_number, sample)
-            completion.add(try_number, sample)
+    prompt, completion = _TokenTally(), _TokenTally()
+    for try_number, judged in samples:
+        if try_number > 1 or judged.verdict.score is not None:  # the rate counts a later try without a verdict too
+            prompt.add(try_number, judged, judged.sample.prompt_tokens)
+            completion.add(try_number, judged, judged.sample.n_tokens)
     return {tries: _gain(result, tries, prompt, completion) for tries in result.later_tries}
 
 
