@@ -53,11 +53,11 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
+    have_different_names = len(names - {None}) == 2
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only
-        return len(names - {None}) < 2
+        return not have_different_names
     shared_models = {result.model for result in first} & {result.model for result in second}
-    have_different_names = len(names - {None}) == 2
     min_shared_models = 2 if first_problems == second_problems else 1  # identical problems need more evidence
     if have_different_names and len(shared_models) >= min_shared_models:
         return False
