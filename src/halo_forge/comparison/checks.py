@@ -340,7 +340,8 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
 
 
 def _list_names(paths: Sequence[str]) -> str:
-    names = [f"'{name}'" if " in " in name else name for name in map(quote_path, paths)]  # as in "MODEL in PROGRAM"
+    # Without quotes, "MODEL in PROGRAM" would be misread.
+    names = [f"'{name}'" if " in " in name else name for name in map(quote_path, paths)]
     if len(names) > _MAX_LISTED_NAMES:
         return first_few(names, _MAX_LISTED_NAMES - 1)
     *others, last = names
