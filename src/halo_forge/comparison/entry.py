@@ -101,6 +101,7 @@ def leaderboard(
         raise _no_such_baseline(base, models)
     if rule is not None and len(models) < 2:
         raise UserError(f"--require needs a model to hold against {base}; name its results too")
+    cells = {cell: first_try(result) for cell, result in cells.items()}
     if tries != 1:
         cells, ks = dict(zip(cells, _after_tries(list(cells.values()), tries, ks, metrics), strict=True)), (1,)
     ks = _common_ks(list(cells.values())) if ks is None else ks
@@ -158,7 +159,7 @@ def side_by_side(
     """Compare loaded results that are all on the same benchmark."""
     if not results:
         raise ResultFileError("no result to show; name a result file, or a folder of them")
-    results = with_unique_names(results)
+    results = with_unique_names([first_try(result) for result in results])
     if tries != 1:
         results, ks = _after_tries(results, tries, ks, metrics), (1,)
     ks = _common_ks(results) if ks is None else ks

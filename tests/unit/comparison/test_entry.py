@@ -275,6 +275,16 @@ def test_the_results_in_a_comparison_with_tries_can_be_compared_again(benchmarks
     assert compare([*(row.result for row in rows), *results[2:]], tries=tries) == compare(results, tries=tries)
 
 
+@pytest.mark.parametrize("tries", [1, 2])
+def test_side_by_side_and_leaderboard_accept_the_results_of_a_comparison_with_tries(tries: int) -> None:
+    originals = small_results("x", tries=2)
+    results = [row.result for row in side_by_side(originals, tries=2).rows]
+    expected = side_by_side(originals, tries=tries)
+    assert side_by_side(results, tries=tries) == expected
+    table = leaderboard({(result.name, "x"): result for result in results}, tries=tries)
+    assert (table.tries, table.benchmarks["x"].pairs) == (tries, expected.pairs)
+
+
 @pytest.mark.parametrize(("host", "keys"), [("0.0.0.0", ["gpu_peak_memory_gb"]), ("gpu-box", [])])
 def test_the_gpu_counts_for_a_server_on_this_machine(host: str, keys: list[str]) -> None:
     served = result("a", COUNTS, RUN | {"model": {"source": f"http://{host}:8000/v1"}})
