@@ -25,14 +25,14 @@ _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
-_ADVISED = "|".join((*_MODEL_SPECIFIC, "max_tokens", "repetition_penalty", "concurrency", "request_field", *_PRICES))
 _VALUE = "|".join((r"\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
-_ADVISED_OPTION = re.compile(rf"--({_ADVISED.replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
+_ADVISED_OPTION = re.compile(rf"--({'|'.join(_KEYS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
 
 
 def for_teacher(advice: str) -> str:
     """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
-    advice = advice.replace("add --retry-refused", "start over with --fresh").replace("--model ", "--teacher ")
+    advice = advice.replace("add --retry-refused", "start over with --fresh")
+    advice = re.sub(r"--model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
 
 
@@ -46,7 +46,7 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
         if not equals:
             raise UserError(f"--teacher-option {text}: write KEY=VALUE, such as think-budget=4096")
         name = _field_name(key)
-        options[name] = [*options.get(name, ()), value] if name in _REPEATABLE else (value or None)
+        options[name] = [*(options.get(name) or ()), value] if value and name in _REPEATABLE else (value or None)
     return options
 
 
@@ -73,7 +73,7 @@ class Teacher:
         try:
             return cls(model, RunSettings(**settings))
         except UserError as error:
-            raise UserError(f"--teacher-option: {error}") from None
+            raise UserError(for_teacher(str(error))) from None
 
     def check(self) -> None:
         """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or sent."""
@@ -86,7 +86,8 @@ class Teacher:
             )
             check_request(request)
         except ModelError as error:
-            raise ModelError(f"--teacher: {for_teacher(str(error))}") from None
+            reason = for_teacher(str(error))
+            raise ModelError(reason if reason.startswith("--teacher") else f"--teacher: {reason}") from None
 
     def identity(self) -> JSONObject:
         """The model and settings that determine the teacher's samples, limited to those that it can override."""

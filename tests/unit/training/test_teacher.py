@@ -11,7 +11,7 @@ from halo_forge.results.raft_run import Dropped
 from halo_forge.training.examples import split_thinking, with_thinking
 from halo_forge.training.select import SelectionRules, select, select_randomly
 from halo_forge.training.spec import RaftSettings
-from halo_forge.training.teacher import for_teacher
+from halo_forge.training.teacher import Teacher, for_teacher
 from halo_forge.types import Sample, thinking
 from support.rafting import candidate
 
@@ -35,6 +35,13 @@ def test_advice_for_the_teacher_names_options_of_the_training_commands(advice: s
     assert for_teacher(advice) == expected
 
 
+@pytest.mark.parametrize("model", ["http://user:secret@localhost/v1", "@missing.txt"])
+def test_a_wrong_address_is_blamed_on_the_teacher_once(model: str) -> None:
+    with pytest.raises(UserError) as caught:
+        Teacher(model).check()
+    assert [word.rstrip(":") for word in str(caught.value).split() if word.startswith("--")] == ["--teacher"]
+
+
 def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_thinking() -> None:
     options = ["think-budget=900", "top-p=", "concurrency=2", "request-field=a=1", "request-field=b=2"]
     student = {"engine": "transformers", "thinking": False, "system_prompt": "Hi", "time_limit": 2, "tries": 2}
@@ -45,8 +52,9 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     assert teacher.identity() == {"model": "big", **own}
 
 
-def test_an_empty_value_in_a_table_is_not_inherited() -> None:
-    teacher = RaftSettings(teacher="big", teacher_option={"top-p": ""}).chosen_teacher()  # TOML has no None
+@pytest.mark.parametrize("options", [{"top-p": ""}, ["top-p=", "engine-option="]])  # TOML has no None
+def test_an_empty_value_is_not_inherited(options: Any) -> None:
+    teacher = RaftSettings(teacher="big", teacher_option=options).chosen_teacher()
     assert teacher is not None
     assert teacher.settings.top_p is None
 
@@ -55,12 +63,15 @@ def test_an_empty_value_in_a_table_is_not_inherited() -> None:
     ("settings", "says"),
     [
         ({"teacher_option": ["price-in=1"]}, "add --teacher MODEL"),
-        ({"teacher": "big", "teacher_option": ["price-in=1"]}, "--teacher-option: --price-out is missing"),
+        ({"teacher": "big", "teacher_option": ["price-in=1"]}, "^--teacher-option price-out is missing"),
+        ({"teacher": "big", "teacher_option": ["price-cached=1"]}, "add --teacher-option price-in and"),
+        ({"teacher": "big", "teacher_option": ["request-field=top_p=1"]}, "use --teacher-option top-p$"),
+        ({"teacher": "big", "teacher_option": ["request-field=model=a"]}, "use --teacher$"),
         ({"teacher": "big", "teacher_option": ["think-buget=1"]}, "did you mean 'think-budget'"),
         ({"teacher": "big", "teacher_option": ["thinking"]}, "write KEY=VALUE"),
         ({"teacher": "big", "teacher_option": 4096}, "4096: write KEY=VALUE"),
         ({"teacher": "big", "teacher_option": [True]}, "True: write KEY=VALUE"),
-        ({"teacher": "big", "teacher_option": {"temperature": 99}}, "--temperature 99"),
+        ({"teacher": "big", "teacher_option": {"temperature": 99}}, "--teacher-option temperature=99"),
     ],
 )
 def test_a_wrong_option_of_the_teacher(settings: dict[str, Any], says: str) -> None:
