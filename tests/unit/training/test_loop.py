@@ -222,6 +222,13 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
+def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    specs = executed(monkeypatch, missing=0)
+    drawn(tmp_path, kept=3, unscored=0).unlink()
+    cycles(replace(PLAN, revision=1, teacher=Teacher("big")), tmp_path).draw(1)
+    assert [spec.model for spec in specs] == ["big"]
+
+
 def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
     RunFiles.of(drawn(tmp_path, kept=3, unscored=0)).run.write_text(json.dumps({"format": FORMAT - 1}))

@@ -136,7 +136,8 @@ class Cycles:
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
-        if _kept_count(cycle_paths) and not runner.rejudges_earlier:  # later cycles train on these samples too
+        is_selected = _kept_count(cycle_paths) and cycle_paths.samples.exists()
+        if is_selected and not runner.rejudges_earlier:  # later cycles train on these samples too
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
