@@ -14,7 +14,7 @@ from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
-from halo_forge.training.exporting import model, sources
+from halo_forge.training.exporting import data, model, sources
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.further_tests import other_tests
@@ -107,6 +107,18 @@ def test_an_export_of_a_folder_names_ignored_keys_and_keeps_its_problem_file(tmp
     with pytest.raises(UserError, match="which is an input"):
         export_data(spec, events.append, threading.Event())
     assert "timelimit" in str(events)
+
+
+@pytest.mark.parametrize("in_process", [True, None])
+def test_an_export_does_not_speak_of_the_process_of_a_problem_that_no_row_can_hold(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, in_process: bool | None
+) -> None:
+    loaded = load_problems(str(Path(__file__).parents[3] / "examples/project/problems.jsonl"), 1)
+    unusable = replace(loaded, problems=(replace(loaded.problems[0], in_process=in_process, fault="no tests"),))
+    monkeypatch.setattr(data, "load_problems", lambda *_, **__: unusable)
+    spec, events = ExportSpec(sources=["mine"], format="grpo", output=tmp_path / "x.jsonl"), list[object]()
+    assert export_data(spec, events.append, threading.Event()).dropped == {"its tests cannot be used": 1}
+    assert events == []
 
 
 def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -> None:

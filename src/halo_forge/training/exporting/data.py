@@ -92,16 +92,21 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     for note in problem_set.notes:
         listener(Note(f"note: {note}"))
     problem_set = exportable_problems(name, problem_set, None, spec, listener)
-    # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
-    problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
-    dropped["its tests run in the answer's process (--allow-in-process)"] = len(problem_set.problems) - len(problems)
-    for problem in _without_forgeable(problems, spec, listener):
+
+    exported = []
+    for problem in problem_set.problems:
         try:
             truth = ground_truth_of(problem, problem_set.limits)
         except NotExpressible as why:
             dropped[str(why)] += 1
             continue
+        # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
+        if problem.in_process and not spec.allow_in_process:
+            dropped["its tests run in the answer's process (--allow-in-process)"] += 1
+            continue
+        exported.append(problem)
         yield (rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name))
+    _without_forgeable(exported, spec, listener)  # only for its warning
 
 
 def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: Listener) -> Sequence[Problem]:
