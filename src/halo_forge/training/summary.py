@@ -139,7 +139,8 @@ def cycle_figures(path: Path, ks: Sequence[int]) -> JSONObject:
     for k in ks:
         figures["pass_at_k"].setdefault(str(k), dict.fromkeys(("value", "low", "high")))
     judged, first_round = list(read_samples_file(files.samples)), _read(path).setting("samples")
-    if all(stored.sample.index < first_round for stored in judged):
+    later_outcomes = Counter(stored.verdict.outcome.value for stored in judged if stored.sample.index >= first_round)
+    if not later_outcomes:
         return figures
 
     passed = _count_samples(path, lambda stored: stored.verdict.passed, None)
@@ -148,7 +149,7 @@ def cycle_figures(path: Path, ks: Sequence[int]) -> JSONObject:
     hardware = summarize_hardware(sessions, spans, tokens=tokens, solved=sum(c > 0 for _, c in passed.values()))
     return figures | {
         "tokens": tokens,
-        "outcomes": dict(Counter(stored.verdict.outcome.value for stored in judged)),
+        "outcomes": dict(Counter(figures["outcomes"]) + later_outcomes),
         **_solved_counts(passed),
         "seconds": spans.generation_s,
         "hardware": _without_series(hardware),

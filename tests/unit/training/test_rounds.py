@@ -46,6 +46,11 @@ def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
         assert (figures["strict_pass_at_1"]["value"], figures["generated"], figures["never_solved"]) == (2 / 5, 15, 2)
         samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:7]))
 
+    stored = json.loads(result.read_bytes())
+    stored["outcomes"]["judge_error"] = 1  # a problem with unusable tests, which gets no stored sample
+    result.write_text(json.dumps(stored))
+    assert cycle_figures(result, [1])["outcomes"] == {"accepted": 2, "wrong_answer": 5, "judge_error": 1}
+
 
 @pytest.mark.parametrize(("drawn", "kept"), [(1, 1), (3, 3), (4, 0), (8, 0)])
 def test_a_few_passes_do_not_show_that_a_problem_is_solved(drawn: int, kept: int) -> None:
