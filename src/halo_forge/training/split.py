@@ -35,9 +35,10 @@ def concept(problem: Problem) -> str:
 
 
 def split(problems: Sequence[Problem], seed: int, *, dev: float = 0.1, test: float = 0.3) -> Split:
-    """Split problems by whole concepts, and commits by date, until each part has its share of them (rounded).
+    """Split problems by whole concepts, and commits by date, into parts of at most the shares `dev` and `test`.
 
-    `dev` and `test` are the shares, and may be 0. Raises `ProblemFileError` if a required part would get no problem.
+    The shares are rounded to whole problems, and may be 0. Raises `ProblemFileError` if no problem is left to train on,
+    or if `test` is above 0 and no problem is tested. The dev part may be empty.
     """
     part_of = _split_by_concept([p for p in problems if not is_commit(p)], seed, dev, test)
     part_of |= _split_by_date(filter(is_commit, problems), dev, test)

@@ -39,7 +39,8 @@ def try_training(
 ) -> Trial:
     """Run a trial training in `root`, then check the free disk space against the sizes of the files it wrote.
 
-    Raises `UserError` if the training or its export would fail. Nothing is left behind.
+    Raises `UserError` if the training or its export would fail. Only a killed trial leaves its files behind, and
+    they use disk space until the next trial in `root` starts.
     """
     assert trainer.load_tokenizer is not None
     example = Example(_PROMPT, with_end(trainer.load_tokenizer(), _ANSWER))
