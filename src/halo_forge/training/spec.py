@@ -253,7 +253,5 @@ class FullSpec(FullSettings, frozen=True):
         if is_split and self.dev_share + self.test_share >= 1:
             raise UserError("--dev-share and --test-share together leave nothing to train on; lower one of them")
         if is_split and self.control is not None and self.test_share == 0:
-            raise UserError(
-                "--control is trained to be tested, and --test-share 0 tests nothing; leave one of them out"
-            )
+            raise UserError("--control is trained to be tested, and --test-share 0 tests nothing; leave one out")
         return self

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import threading
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from halo_forge.errors import Cancelled, UserError, pluralise
@@ -22,7 +22,7 @@ from halo_forge.training.exporting.sources import exportable_problems, load_sour
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.training.forgeable import warn_of_passes_in_process, without_forgeable
-from halo_forge.types import Problem, TestStyle
+from halo_forge.types import TestStyle
 from halo_forge.types.events import Listener, Note
 
 
@@ -58,8 +58,9 @@ def _rows_of_results(
 ) -> Iterator[Row]:
     sources = load_sources(spec, listener)
     problems = list({problem.hash: problem for source in sources for problem in source.problem_set.problems}.values())
-    allowed_hashes = {problem.hash for problem in _without_forgeable(problems, spec, listener)}
-    if not spec.allow_in_process:
+    allowed_hashes = {problem.hash for problem in problems}
+    if problems and not spec.allow_in_process:
+        allowed_hashes = {problem.hash for problem in without_forgeable(problems, listener, "export", "exported")}
         warn_of_passes_in_process(problems, listener)
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         what = f"{untested} of {len(problems)} problems have no tests"
@@ -106,10 +107,5 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
             continue
         exported.append(problem)
         yield (rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name))
-    _without_forgeable(exported, spec, listener)  # only for its warning
-
-
-def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: Listener) -> Sequence[Problem]:
-    if spec.allow_in_process or not problems:
-        return problems
-    return without_forgeable(problems, listener, use="export", used="exported")
+    if exported and not spec.allow_in_process:
+        without_forgeable(exported, listener, "export", "exported")  # only for its warning
