@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
+from halo_forge.results.symptoms import Affected, by_frequency
 from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
@@ -40,20 +42,12 @@ _REASON_AND_ADVICE = {
 
 
 @dataclass(slots=True)
-class _Reason:
-    """How often a reason occurred, with an example."""
-
-    example: tuple[str, str]  # a reason as one sample has it, and its advice
-    samples: int = 0
-    problems: set[str] = field(default_factory=set)
-
-
-@dataclass(slots=True)
 class FailureReasons:
     """Collects verdicts and finds the reason that most failures share."""
 
     _samples: int = 0
-    _reasons: dict[str, _Reason] = field(default_factory=dict)
+    _affected: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))  # by normalized reason
+    _examples: dict[str, tuple[str, str]] = field(default_factory=dict)  # that reason in one sample, and its advice
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         self._samples += 1
@@ -61,20 +55,18 @@ class FailureReasons:
         if reason is None:
             return
         key = _normalized(reason[0], problem.entry_point)
-        if key not in self._reasons and len(self._reasons) >= _MAX_REASONS:
-            return
-        tally = self._reasons.setdefault(key, _Reason(reason))
-        tally.samples += 1
-        tally.example = min(tally.example, reason)  # independent of the order of judging
-        tally.problems.add(problem.id)
+        if key in self._affected or len(self._affected) < _MAX_REASONS:
+            self._affected[key].add(sample)
+            self._examples[key] = min(reason, self._examples.get(key, reason))  # independent of the order of judging
 
     def most_common(self, *, from_file: bool = False) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if there is one. Samples `from_file` get other advice."""
-        top = max(self._reasons.values(), key=lambda reason: reason.samples, default=None)
-        min_samples = max(_MIN_SAMPLES, _MIN_SHARE * self._samples)
-        if top is None or top.samples < min_samples or len(top.problems) < 2:
+        if not self._affected:
             return None
-        reason, advice = top.example
+        key, top = by_frequency(self._affected)[0]
+        if top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
+            return None
+        reason, advice = self._examples[key]
         if from_file and _GENERATION_SETTING.search(advice):
             advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
