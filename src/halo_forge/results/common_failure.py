@@ -31,15 +31,6 @@ _EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteratio
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
-_REASON_AND_ADVICE = {
-    Outcome.NO_CODE: (
-        "there is no code in the answer",
-        "ask for code in the prompt; a base model is asked with --prompt-style completion",
-    ),
-    Outcome.BAD_EDIT: ("the edit cannot be applied", "see in a few samples whether they name the files as asked"),
-    Outcome.OUTPUT_LIMIT: ("the program printed too much", "see in a few samples what they print"),
-}
-
 
 @dataclass(slots=True)
 class FailureReasons:
@@ -93,8 +84,13 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
     if outcome is Outcome.MEMORY_LIMIT:
         yield "the program ran out of memory", _more("memory_limit", problem.limits.memory_mb)
-    if outcome in _REASON_AND_ADVICE:
-        yield _REASON_AND_ADVICE[outcome]
+    if outcome is Outcome.NO_CODE:
+        advice = "ask for code in the prompt; a base model is asked with --prompt-style completion"
+        yield "there is no code in the answer", advice
+    if outcome is Outcome.BAD_EDIT:
+        yield "the edit cannot be applied", "see in a few samples whether they name the files as asked"
+    if outcome is Outcome.OUTPUT_LIMIT:
+        yield "the program printed too much", "see in a few samples what they print"
     line = _first_reason(verdict.detail)
     if line.startswith("ModuleNotFoundError") and (problem.is_long_context or problem.instance is not None):
         return  # these problems bring all the modules that a right answer needs
