@@ -88,7 +88,7 @@ def evidence_of(result: Result) -> ResultEvidence:
     problems = stored_problems(files, problem_gaps)
     answers = tuple(_read_answers(files, result, problems, gaps))
     if not gaps and result.unfinished is None:  # a running run may have added samples since
-        gaps += mismatch_messages(result, answers)
+        gaps += sample_gaps(result, files, answers)
     if answers and lacks_tries(result, files):
         gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
     unjudged = tuple(_unjudged(files, result, problems))
@@ -133,11 +133,6 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
                 yield outline, judged.verdict
 
 
-def no_samples_message(files: RunFiles) -> str:
-    """The message for a result whose samples file is missing."""
-    return f"No samples: there is no {quote_path(files.samples.name)} beside the result."
-
-
 def no_prompts_message(files: RunFiles) -> str:
     """The message for a result whose problems file is missing."""
     return f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."
@@ -165,8 +160,11 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
     return replace(sample, problem_id=joined_id(benchmark, sample.problem_id))
 
 
-def mismatch_messages(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
-    """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
+def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
+    """Yield a message if a finished run's samples are missing or do not match its counts, as after a partial copy."""
+    if not files.samples.exists():
+        yield f"No samples: there is no {quote_path(files.samples.name)} beside the result."
+        return
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
     counts = result.problems or {}
@@ -184,8 +182,6 @@ def _read_answers(
     files: RunFiles, result: Result, problems: Mapping[str, StoredProblem], gaps: list[str]
 ) -> Iterable[StoredAnswer]:
     if not files.samples.exists():
-        if result.unfinished is None:
-            gaps.append(no_samples_message(files))
         return ()
     scope = scope_of(result, problems)
     answers: dict[SampleKey, StoredAnswer] = {}

@@ -18,9 +18,8 @@ from halo_forge.results.companion_files import (
     ResultEvidence,
     StoredAnswer,
     files_of_result,
-    mismatch_messages,
     no_prompts_message,
-    no_samples_message,
+    sample_gaps,
     scope_of,
 )
 from halo_forge.results.failure_facts import outline_of
@@ -160,10 +159,8 @@ class RunReader:
         """All samples and problems, without their texts except the start of each prompt."""
         answers = tuple(self._with_later_tries(key) for key in self._tries[0].answers)
         gaps: list[str] = []
-        if self._state is None and self._files.samples.exists():
-            gaps += mismatch_messages(self.result(), answers)
-        elif self._state is None:
-            gaps.append(no_samples_message(self._files))
+        if self._state is None:
+            gaps += sample_gaps(self.result(), self._files, answers)
         if answers and not self._problems:
             gaps.append(no_prompts_message(self._files))
         return ResultEvidence(answers, self._problems, tuple(gaps), self.unjudged())
