@@ -66,16 +66,15 @@ class _JudgedRun:
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
     """The caveats of a new result. Checks that need the problems' tests find nothing in a set without problems."""
     yield from problems.caveats
-    yield from _caveats_from_warnings(problems.warnings)
     judged = [problem for problem in problems.problems if problem.id in (result.problems or {})]
-    yield from _all_caveats(_JudgedRun(result, judged, symptoms))
+    yield from _all_caveats(_JudgedRun(result, judged, symptoms), problems.warnings)
 
 
 def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
         return result.caveats
-    return (*_caveats_from_warnings(result.warnings), *_all_caveats(_JudgedRun(result)))
+    return tuple(_all_caveats(_JudgedRun(result), result.warnings))
 
 
 def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
@@ -87,12 +86,10 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
-def _caveats_from_warnings(warnings: Sequence[str]) -> Iterator[Caveat]:
-    return (Caveat("other", warning.removesuffix(".")) for warning in warnings)
-
-
-def _all_caveats(run: _JudgedRun) -> Iterator[Caveat]:
-    return (caveat for check in _KINDS for caveat in check(run))
+def _all_caveats(run: _JudgedRun, warnings: Sequence[str]) -> Iterator[Caveat]:
+    yield from (Caveat("other", warning.removesuffix(".")) for warning in warnings)
+    for check in _KINDS:
+        yield from check(run)
 
 
 def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
