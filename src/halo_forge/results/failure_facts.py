@@ -24,8 +24,8 @@ _FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILIN
 # Matches "pip install numpy", "sudo apt-get -y install x", "curl https://…" and "git pull", but not "pip install .".
 _DOWNLOAD = re.compile(
     r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
-    (?:(?:then|do|\w+=\S*|sudo|uv|timeout[ ]\w+|\S*python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
-    (?: (?:\S*/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
+    (?:(?:then|do|\w+=\S*+|sudo|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
+    (?: (?:\S{0,300}/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
         (?![^;&|\n]*(?:--no-index|--help|[ ]-e[ ]/|[ ]['"]?\.(?:[\s;&|/\[]|$)))  # unless it is a local package
       | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go)[ ]+(?:-\S+[ ]+){0,3}(?:install|update|add|get)\b
       | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])

@@ -69,6 +69,7 @@ def test_repeating_needs_three_equal_steps_in_a_row() -> None:
         ("DEBIAN_FRONTEND=noninteractive apt-get install -y git", True),
         ("if true; then .venv/bin/pip -q install numpy; fi", True),
         ("timeout 60s pip install numpy", True),
+        pytest.param("f(a);" * 20_000 + "pip install numpy", True, id="after 100 kB without a space"),
         ("pip install -e .", False),
         ("pip install -e '.[dev]'", False),
         ("pip install -e /testbed", False),
