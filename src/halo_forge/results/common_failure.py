@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
+from halo_forge.results.symptoms import Affected, by_frequency
 from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
@@ -29,31 +31,14 @@ _EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteratio
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
-_REASON_AND_ADVICE = {
-    Outcome.NO_CODE: (
-        "there is no code in the answer",
-        "ask for code in the prompt; a base model is asked with --prompt-style completion",
-    ),
-    Outcome.BAD_EDIT: ("the edit cannot be applied", "see in a few samples whether they name the files as asked"),
-    Outcome.OUTPUT_LIMIT: ("the program printed too much", "see in a few samples what they print"),
-}
-
-
-@dataclass(slots=True)
-class _Reason:
-    """How often a reason occurred, with an example."""
-
-    example: tuple[str, str]  # a reason as one sample has it, and its advice
-    samples: int = 0
-    problems: set[str] = field(default_factory=set)
-
 
 @dataclass(slots=True)
 class FailureReasons:
     """Collects verdicts and finds the reason that most failures share."""
 
     _samples: int = 0
-    _reasons: dict[str, _Reason] = field(default_factory=dict)
+    _affected: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))  # by normalized reason
+    _examples: dict[str, tuple[str, str]] = field(default_factory=dict)  # that reason in one sample, and its advice
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         self._samples += 1
@@ -61,20 +46,18 @@ class FailureReasons:
         if reason is None:
             return
         key = _normalized(reason[0], problem.entry_point)
-        if key not in self._reasons and len(self._reasons) >= _MAX_REASONS:
-            return
-        tally = self._reasons.setdefault(key, _Reason(reason))
-        tally.samples += 1
-        tally.example = min(tally.example, reason)  # independent of the order of judging
-        tally.problems.add(problem.id)
+        if key in self._affected or len(self._affected) < _MAX_REASONS:
+            self._affected[key].add(sample)
+            self._examples[key] = min(reason, self._examples.get(key, reason))  # independent of the order of judging
 
     def most_common(self, *, from_file: bool = False) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if there is one. Samples `from_file` get other advice."""
-        top = max(self._reasons.values(), key=lambda reason: reason.samples, default=None)
-        min_samples = max(_MIN_SAMPLES, _MIN_SHARE * self._samples)
-        if top is None or top.samples < min_samples or len(top.problems) < 2:
+        if not self._affected:
             return None
-        reason, advice = top.example
+        key, top = by_frequency(self._affected)[0]
+        if top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
+            return None
+        reason, advice = self._examples[key]
         if from_file and _GENERATION_SETTING.search(advice):
             advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
@@ -101,8 +84,13 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
     if outcome is Outcome.MEMORY_LIMIT:
         yield "the program ran out of memory", _more("memory_limit", problem.limits.memory_mb)
-    if outcome in _REASON_AND_ADVICE:
-        yield _REASON_AND_ADVICE[outcome]
+    if outcome is Outcome.NO_CODE:
+        advice = "ask for code in the prompt; a base model is asked with --prompt-style completion"
+        yield "there is no code in the answer", advice
+    if outcome is Outcome.BAD_EDIT:
+        yield "the edit cannot be applied", "see in a few samples whether they name the files as asked"
+    if outcome is Outcome.OUTPUT_LIMIT:
+        yield "the program printed too much", "see in a few samples what they print"
     line = _first_reason(verdict.detail)
     if line.startswith("ModuleNotFoundError") and (problem.is_long_context or problem.instance is not None):
         return  # these problems bring all the modules that a right answer needs
