@@ -17,6 +17,11 @@ def test_an_answer_that_was_stopped_after_its_code_is_whole(finish: FinishReason
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "sft") == reason
 
 
+def test_an_answer_that_is_only_an_end_token_is_empty() -> None:
+    judged = JudgedSample(Sample("p", 0, "<|endoftext|>"), Verdict("p", 0, Outcome.NO_CODE, False), Times())
+    assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "kto") == "empty"
+
+
 def test_answers_without_code_are_not_the_same_program() -> None:
     problem = Problem("p", "Print 1.", Language.PYTHON)
     texts = ("I cannot do that.", "Sorry, but no.", "Sorry, but no.")
@@ -38,12 +43,22 @@ def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
         assert written(problem, answer, SampleForm.SOLUTION) == answer
 
 
-@pytest.mark.parametrize("margins", [(4, 4), (0, 4), (3, 4), (0, 0), (2, 2)])
+@pytest.mark.parametrize("margins", [(4, 4), (0, 4), (3, 4), (0, 0), (2, 2), (0, 2)])
 def test_a_body_gets_the_indentation_that_it_was_judged_with(margins: tuple[int, int]) -> None:
-    prompt = "def one():\n    'One.'\n"
+    prompt = 'def one():\n    """One."""\n'
     problem = Problem("p", prompt, Language.PYTHON, tests="assert one() == 1", prompt_is_code=True)
     body = f"{' ' * margins[0]}x = 1\n{' ' * margins[1]}return x\n"
     assert written(problem, body, SampleForm.COMPLETION) == f"```python\n{prompt}    x = 1\n    return x\n```"
+
+
+@pytest.mark.parametrize(
+    ("body", "line"),
+    [("xs.sort()", "xs.sort()"), ('return """a\nb"""', "return 'a\\nb'"), ("    f(x)  # y", "f(x)  # y")],
+)
+def test_an_exported_body_means_what_it_meant_to_the_judge(body: str, line: str) -> None:
+    prompt = 'def f(xs):\n    """Do it."""\n'
+    problem = Problem("p", prompt, Language.PYTHON, tests="f([])", prompt_is_code=True)
+    assert written(problem, body, SampleForm.COMPLETION) == f"```python\n{prompt}    {line}\n```"
 
 
 @pytest.mark.parametrize(

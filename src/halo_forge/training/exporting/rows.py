@@ -6,13 +6,13 @@ a message's ``reasoning_content``, which only the templates of thinking models r
 
 from __future__ import annotations
 
+import ast
 import json
 import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from textwrap import dedent, indent
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_code
@@ -25,7 +25,7 @@ from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
-from halo_forge.verifiers.inside.source import UNPARSABLE
+from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,23 +126,17 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
 def _completed_program(problem: Problem, completion: str) -> str:
     code = trim_completion(problem, without_special_tokens(completion, problem.language))
     if problem.language is Language.PYTHON and problem.tests is not None:
-        # The judge accepts a body that has lost its indentation, as when a tool has stripped the text.
-        last_line = problem.prompt.rstrip().rpartition("\n")[2]
-        margin = last_line.removesuffix(last_line.lstrip()) + ("    " if last_line.endswith(":") else "")
-        bodies = (code, indent(dedent(code), margin), margin + code.lstrip())
-        code = next((body for body in bodies if _compiles(problem.program_of(body))), code)
+        # The judge repairs a body that has lost its indentation, as when a tool has stripped the text.
+        with suppress(*UNPARSABLE), warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
+            _, repaired = compile_completion(problem.prompt, code)
+            if repaired is not None:
+                return ast.unparse(repaired)
     program = problem.program_of(code)
     if not str(problem.tests).lstrip().startswith("}"):
         return program
     # MultiPL-E's stop sequences cut off the closing braces, because its tests start with them.
     masked = without_literals(program, problem.language)
     return program.rstrip() + "\n}" * (masked.count("{") - masked.count("}"))
-
-
-def _compiles(program: str) -> bool:
-    with suppress(*UNPARSABLE), warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-        return bool(compile(program, "answer", "exec", dont_inherit=True))
-    return False
 
 
 def _is_bare_program(problem: Problem, text: str) -> bool:

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self
 
+from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
@@ -199,7 +200,7 @@ def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_f
         return Dropped.CUT_OFF
     if export_format == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
-    answer = split_thinking(sample)[1]
+    answer = without_special_tokens(split_thinking(sample)[1], problem.language)
     return None if answer.strip() else "empty"
 
 

@@ -33,7 +33,7 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
     Raises one of `UNPARSABLE` if the code is not valid Python.
     """
     if prompt is not None and form == "completion":
-        return [_compile_completion(prompt, code)]
+        return [compile_completion(prompt, code)[0]]
     code = code.removeprefix("\ufeff")
     if prompt is None or form == "program":
         return [_compile(code)]
@@ -42,7 +42,7 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
         standalone_code = _compile(code)
     if not _code_defines(standalone_code, entry_point) and not _source_defines(code, entry_point):
         with contextlib.suppress(SyntaxError):  # the answer may be only the body
-            return [_compile_completion(prompt, code)]
+            return [compile_completion(prompt, code)[0]]
     preceding: list[CodeType] = marshal.loads(prelude.encode(_BYTES_ENCODING))
     return [*preceding, _compile(code) if standalone_code is None else standalone_code]
 
@@ -74,8 +74,8 @@ def _compile(text: str) -> CodeType:
     return compile(text, SOLUTION_FILE, "exec", dont_inherit=True)
 
 
-def _compile_completion(prompt: str, code: str) -> CodeType:
-    """The code object of a prompt and its continuation.
+def compile_completion(prompt: str, code: str) -> tuple[CodeType, ast.Module | None]:
+    """The code object of a prompt and its continuation, and its syntax tree if the indentation had to be repaired.
 
     Tools strip white space from texts, so the function's body may have lost its indentation. Raises SyntaxError if it
     is not valid Python with any indentation.
@@ -83,17 +83,17 @@ def _compile_completion(prompt: str, code: str) -> CodeType:
     try:
         joined_code = _compile(prompt + code)
     except SyntaxError:
-        body = _compile_as_function_body(prompt, code)
+        body = _compile_as_body(prompt, code)
         if body is None:
             raise
         return body
     if not code or code[0].isspace() or code.startswith(_TOP_LEVEL_STARTS):
-        return joined_code
+        return joined_code, None
     # An unindented "print(x)" compiles after a function that has only a docstring, but is probably meant as its body.
-    return _compile_as_function_body(prompt, code, only_docstring=True) or joined_code
+    return _compile_as_body(prompt, code, only_docstring=True) or (joined_code, None)
 
 
-def _compile_as_function_body(prompt: str, code: str, *, only_docstring: bool = False) -> CodeType | None:
+def _compile_as_body(prompt: str, code: str, *, only_docstring: bool = False) -> tuple[CodeType, ast.Module] | None:
     """The prompt's code, with `code` as the rest of its last function; ``None`` if that is not possible.
 
     With `only_docstring`, the result is also ``None`` if the function already has more than a docstring.
@@ -127,7 +127,7 @@ def _compile_as_function_body(prompt: str, code: str, *, only_docstring: bool = 
                 tree.body, body = top_level_statements + body[1:], body[0].body
             if body:
                 function.body = preceding + body
-                return compile(tree, SOLUTION_FILE, "exec", dont_inherit=True)
+                return compile(tree, SOLUTION_FILE, "exec", dont_inherit=True), tree
     return None
 
 
