@@ -134,8 +134,8 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
 
 def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: ModelExport, tmp_path: Path) -> None:
     spec = ModelExportSpec(model=model, quantization="q8_0", output=tmp_path)
-    check = ExportCheck.of("demo", {"margin": 5, "fim_template": "qwen", "few_shot": "missing", "n_few_shot": 1})
-    with pytest.raises(UserError):  # so that nothing is sampled
+    check = ExportCheck.of("demo", {"margin": 5, "fim_template": "qwen", "limit": 1})
+    with pytest.raises(UserError, match="no decision is possible"):  # so that nothing is sampled
         export_model(spec, check, print, threading.Event())
     assert made.modelfile is not None
     assert (tmp_path / "Modelfile").read_text() == made.modelfile.read_text()

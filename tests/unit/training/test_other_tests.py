@@ -16,6 +16,7 @@ from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
 from halo_forge.training.exporting import model, sources
 from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.model import ExportCheck
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
@@ -70,10 +71,13 @@ def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(("folder", "count"), [(".", 1), ("greedy", 1), ("also/other-0a1b", 3), ("cycle_1", 0)])
-def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, folder: str, count: int) -> None:
-    problems = load_problems("demo-train", 3)
+@pytest.mark.parametrize("name", ["demo-train", "mbpp-train"])
+def test_an_export_knows_the_problems_that_a_training_tested(
+    tmp_path: Path, name: str, folder: str, count: int
+) -> None:
+    problems = ProblemSet(name, name, load_problems("demo-train", 3).problems)
     RunPaths(tmp_path).plan.write_text(json.dumps({"test": [problems.problems[0].id]}))
-    assert sources.count_test_problems("demo-train", problems, tmp_path / folder / "final.json") == count
+    assert sources.count_test_problems(name, problems, tmp_path / folder / "final.json") == count
 
 
 @pytest.mark.parametrize(
@@ -90,6 +94,14 @@ def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, fol
 def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_id: str, count: int) -> None:
     problems = ProblemSet(name, prompts, (Problem(problem_id, "Print 1.", Language.PYTHON),))
     assert sources.count_test_problems(prompts, problems, None) == count
+
+
+@pytest.mark.parametrize(
+    ("options", "says"), [({"few_shot": "missing.jsonl", "n_few_shot": 1}, "missing.jsonl"), ({"html": ""}, "--html")]
+)
+def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, object], says: str) -> None:
+    with pytest.raises(UserError, match=says):
+        ExportCheck.of("demo", {"margin": 5, **options})
 
 
 def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:

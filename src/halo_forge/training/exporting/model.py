@@ -29,8 +29,8 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.runs.experiments.decide import decide
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.outputs import check_writable, safe_name, write_file
+from halo_forge.runs.inputs import choose_problems, load_few_shot
+from halo_forge.runs.outputs import check_writable, page_output, safe_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
@@ -47,7 +47,7 @@ from halo_forge.training import done_marker
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
-from halo_forge.types.events import Listener, Note, waiting
+from halo_forge.types.events import Listener, Note, ignore, waiting
 
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
@@ -63,12 +63,14 @@ class ExportCheck:
 
     @classmethod
     def of(cls, prompts: str, options: Mapping[str, Any]) -> ExportCheck:
-        """Validate the margin and the problems now, because the conversion before the check takes minutes."""
+        """Validate the margin and the files now, because the conversion before the check takes minutes."""
         if "margin" not in options:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
         settings = DecideSettings(**options, require="no-worse")
-        Question.of(settings.require, settings.margin)  # this call and the next only validate
-        choose_problems(RunSpec(**settings.run_settings(), prompts=prompts, model="-"))
+        Question.of(settings.require, settings.margin)  # this call and the following ones only validate
+        run = RunSpec(**settings.run_settings(), prompts=prompts, model="-")
+        load_few_shot(run, choose_problems(run).problems, ignore)
+        declare(reads=[prompts], writes=[page_output(settings.html, _CHECK)])
         return cls(prompts, settings)
 
 

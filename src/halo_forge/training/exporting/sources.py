@@ -71,7 +71,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     for result in loaded.results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
-        if lacks_tries(result, files := RunFiles.of(Path(result.path))):
+        if ids and lacks_tries(result, files := RunFiles.of(Path(result.path))):
             listener(Note(f"warning: there is no {quote_path(str(files.tries))}, so only first tries are exported"))
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
@@ -175,11 +175,11 @@ def exportable_problems(
 
 def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
+    held_out = set() if result is None else _held_out(result, problem_set)
     if problem_set.name == _MBPP_TRAINING_SPLIT:
-        return 0
+        return sum(problem.id in held_out for problem in problem_set.problems)
     if _is_for_testing(prompts, problem_set):
         return len(problem_set.problems)
-    held_out = set() if result is None else _held_out(result, problem_set)
     return sum(problem.id in held_out or bool(_BENCHMARK_ID.fullmatch(problem.id)) for problem in problem_set.problems)
 
 
