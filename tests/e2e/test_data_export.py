@@ -103,6 +103,13 @@ def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None
     (ran.directory / "copy.jsonl").touch()  # an empty file needs no --overwrite
     assert "there is no copy.tries" in ran("data", "export", "copy.json", "-o", "copy.jsonl").err
 
+    ran.write("add.jsonl", ADD | {"id": "sum"})
+    ran.write("sums.jsonl", {"task_id": "sum", "solution": RIGHT})
+    (ran.directory / "sum.txt").write_text("sum\n")
+    ran("benchmark", "score", "sums.jsonl", "-p", "add.jsonl", "-o", "sum.json")
+    done = ran("data", "export", "copy.json", "sum.json", "--only", "sum.txt", "-o", "sum-rows.jsonl")
+    assert (done.status, "copy.tries" in done.err) == (0, False)  # nothing of the copy is exported
+
 
 def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:
     for samples in ("2", "1"):
@@ -248,6 +255,7 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
         (("composed", "-o", "x.jsonl"), "composed is a problem set"),
         (("mine.jsonl", "-o", "x.jsonl"), "mine.jsonl is a problem set"),
         (("run.json", "--format", "grpo", "-o", "x.jsonl"), "run.json is a result"),
+        (("run.problems.jsonl", "--format", "grpo", "-o", "x.jsonl"), "shortened copy"),
         (("composed", "demo-train", "--format", "grpo", "-o", "x.jsonl"), "exports one problem set"),
     ],
 )

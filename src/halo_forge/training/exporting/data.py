@@ -88,6 +88,8 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     name, only = str(spec.sources[0]), read_ids(spec.only)
     if name.endswith(".json") and os.path.isfile(name.removesuffix(".json") + ".run.json"):
         raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
+    if name.endswith(".problems.jsonl") and os.path.isfile(name.removesuffix(".problems.jsonl") + ".run.json"):
+        raise UserError(f"{name} is a run's shortened copy of its problems; give the problem set itself")
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     for note in problem_set.notes:
         listener(Note(f"note: {note}"))
