@@ -56,6 +56,7 @@ def indented(code: str, by: str) -> str:
         pytest.param("if xs:\n        return list(accumulate(xs))", id="only a deeper line left"),
         pytest.param("def add(a, b):\n    return a + b\nreturn list(accumulate(xs, add))", id="a function first"),
         pytest.param(indented(BODY, "    ").strip() + "\n\ndef other():\n    pass\n", id="a function behind"),
+        pytest.param("return sums(xs)\n\ndef sums(xs):\n    return list(accumulate(xs))", id="one line and a helper"),
     ],
 )
 def test_a_body_is_a_body_whatever_indentation_it_lost(code: str, form: str) -> None:

@@ -125,6 +125,10 @@ def _compile_as_body(prompt: str, code: str, *, only_docstring: bool = False) ->
             if text is not code and isinstance(body[0], ast.If):
                 # What is inside our ``if 1:`` is the function's body. Unindented code after it stays at the top level.
                 tree.body, body = top_level_statements + body[1:], body[0].body
+            elif body and isinstance(body[0], ast.Return):
+                # A body of one line has no indentation left, but what it needs after its ``return`` is not part of it.
+                kinds = (ast.FunctionDef, ast.ClassDef, ast.Import, ast.ImportFrom)
+                tree.body, body = top_level_statements + [node for node in body if isinstance(node, kinds)], body[:1]
             if body:
                 function.body = preceding + body
                 return compile(tree, SOLUTION_FILE, "exec", dont_inherit=True), tree
