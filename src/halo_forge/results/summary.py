@@ -200,10 +200,9 @@ class Summary:
         metrics: Sequence[Metric] = (),
         prices: Prices | None = None,
         measured: Sequence[Session] = (),
-        instances: Sequence[str] = (),
         load_s: float | None = None,
     ) -> Result:
-        """The result without caveats. `instances` are SWE-bench instance ids; `summarize` documents the rest."""
+        """The result without caveats. `summarize` documents the arguments."""
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
         scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
         counts = [(tally.n, tally.passed) for _, tally in scored]
@@ -250,7 +249,6 @@ class Summary:
             worst_case_pass_at_1=_worst_case_pass_at_1(list(tallies.values()), wanted, run.get("samples")),
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
             agent=self._episodes.count(),
-            swe_bench=_official_rate([tallies[name] for name in instances]),
             tokens=tokens,
             cost=None if prices is None else cost_of(totals.usage, solved, prices),
             hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
@@ -270,6 +268,12 @@ class Summary:
             problems=problems,
             run=run,
         )
+
+    def official_rate(self, instances: Sequence[str]) -> SweBenchCount | None:
+        """As in SWE-bench's report, only the first stored sample counts, and it has failed if it has no verdict."""
+        asked, tallies = len(instances), [self._tallies[name] for name in instances]
+        resolved = sum(tally.first_passed and tally.first_index < tally.first_unscored_index for tally in tallies)
+        return SweBenchCount(asked=asked, resolved=resolved, official_rate=resolved / asked) if asked else None
 
 
 def summarize(
@@ -303,11 +307,9 @@ def summarize(
             summary.add(problem, item)
             if could_stop:
                 after_code.add(problem, item.sample, passed=item.verdict.passed)
-    instances = instance_ids(problems.problems)
-    result = summary.result(
-        ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s
-    )
-    result = result.model_copy(update={"after_code": after_code.count()})
+    result = summary.result(ks, run, wanted, metrics=metrics, prices=prices, measured=measured, load_s=load_s)
+    official_rate = summary.official_rate(instance_ids(problems.problems))
+    result = result.model_copy(update={"after_code": after_code.count(), "swe_bench": official_rate})
     return result.with_caveats(find_caveats(result, problems, summary.symptoms))
 
 
@@ -332,12 +334,6 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
     counts = [(tally.passed, samples_each or (tally.n + tally.unscored)) for tally in tallies]
     rates = [passed / samples for passed, samples in counts if samples]
     return sum(rates) / len(rates) if rates else None
-
-
-def _official_rate(asked: Sequence[_Tally]) -> SweBenchCount | None:
-    """As in the official report, only the first stored sample counts, and it has failed if it has no verdict."""
-    resolved = sum(tally.first_passed and tally.first_index < tally.first_unscored_index for tally in asked)
-    return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 
 
 def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
