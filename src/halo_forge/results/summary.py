@@ -44,6 +44,7 @@ from halo_forge.types.usage import NO_TOKENS, Usage
 class _Tally:
     """Running counts for one problem's samples."""
 
+    problem: ProblemFacts
     n: int = 0  # samples with a verdict
     compiled: int = 0
     passed: int = 0
@@ -67,14 +68,14 @@ class _Tally:
         if verdict.index < self.first_index:
             self.first_index, self.first_passed = verdict.index, verdict.passed
 
-    def count(self, problem: ProblemFacts) -> ProblemCount:
+    def count(self) -> ProblemCount:
         return ProblemCount(
             n=self.n,
             c=self.passed,
-            hash=problem.hash,
+            hash=self.problem.hash,
             compiled=self.compiled,
-            category=problem.category,
-            group=problem.group,
+            category=self.problem.category,
+            group=self.problem.group,
         )
 
 
@@ -169,8 +170,7 @@ class Summary:
 
     def __init__(self, problems: Sequence[ProblemFacts], earlier_times: Iterable[Times] = ()) -> None:
         self.symptoms = Symptoms()  # the signs of trouble in the samples so far
-        self._problems = problems
-        self._tallies = {problem.id: _Tally() for problem in problems}
+        self._tallies = {problem.id: _Tally(problem) for problem in problems}
         self._totals = Totals()
         self._failures = FailureReasons()
         self._episodes = _EpisodeTally()
@@ -203,28 +203,28 @@ class Summary:
         load_s: float | None = None,
     ) -> Result:
         """The result without caveats. `summarize` documents the arguments."""
-        tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
-        scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
-        counts = [(tally.n, tally.passed) for _, tally in scored]
-        problems = {problem.id: tally.count(problem) for problem, tally in scored}
+        tallies, totals, symptoms, spans = list(self._tallies.values()), self._totals, self.symptoms, self._spans
+        scored = [tally for tally in tallies if tally.n]
+        counts = [(tally.n, tally.passed) for tally in scored]
+        problems = {tally.problem.id: tally.count() for tally in scored}
         has_groups = any(problem.group is not None for problem in problems.values())
         groups = group_names(problems, problems) if has_groups else None
 
-        first_sample_counts = [(1, int(tally.first_passed)) for _, tally in scored]
+        first_sample_counts = [(1, int(tally.first_passed)) for tally in scored]
         pass_rate = mean_pass_at_k(first_sample_counts, 1, groups)
-        compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored], groups)
-        edits = {problem.id: (tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree}
+        compile_rate = mean_rate([(tally.n, tally.compiled) for tally in scored], groups)
+        edits = {tally.problem.id: (tally.n, tally.bad_edits) for tally in scored if tally.problem.is_tree}
         bad_edits = mean_rate(list(edits.values()), group_names(problems, edits) if has_groups else None)
         pass_at_k = {k: mean_pass_at_k(counts, k, groups) for k in ks}
         extra_metrics = {metric.name: metric.mean(counts, groups) for metric in metrics}
 
-        solved = sum(tally.passed > 0 for _, tally in scored)
+        solved = sum(tally.passed > 0 for tally in scored)
         thinking_cut = symptoms.only_reasoning.samples + symptoms.only_reasoning_in_full_context
         tokens = totals.tokens(spans.generation_s, thinking_cut)
         notes = _hardware_notes(run)
         return Result(
             total=len(scored),
-            passed=sum(tally.first_passed for _, tally in scored),
+            passed=sum(tally.first_passed for tally in scored),
             pass_rate=pass_rate.value,
             pass_at_k={k: estimate.value for k, estimate in pass_at_k.items()},
             by_category=_by_category(scored),
@@ -239,14 +239,14 @@ class Summary:
             bad_edit_rate=bad_edits.value,
             solved=solved,
             samples=SampleCount(
-                total=sum(tally.n for _, tally in scored),
-                compiled=sum(tally.compiled for _, tally in scored),
-                passed=sum(tally.passed for _, tally in scored),
-                repeats=sum(tally.repeats for _, tally in scored),
+                total=sum(tally.n for tally in scored),
+                compiled=sum(tally.compiled for tally in scored),
+                passed=sum(tally.passed for tally in scored),
+                repeats=sum(tally.repeats for tally in scored),
             ),
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
             missing=wanted - totals.outcomes.total(),
-            worst_case_pass_at_1=_worst_case_pass_at_1(list(tallies.values()), wanted, run.get("samples")),
+            worst_case_pass_at_1=_worst_case_pass_at_1(tallies, wanted, run.get("samples")),
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
             agent=self._episodes.count(),
             tokens=tokens,
@@ -263,7 +263,7 @@ class Summary:
             common_failure=self._failures.most_common(from_file="sampling" not in run),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
-            judged_by=judged_by(self._problems),
+            judged_by=judged_by([tally.problem for tally in tallies]),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems=problems,
             run=run,
@@ -345,10 +345,10 @@ def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
     return "compile" if compile_only == len(problems) else "mixed"
 
 
-def _by_category(scored: Sequence[tuple[ProblemFacts, _Tally]]) -> dict[str, CategoryCount]:
+def _by_category(scored: Sequence[_Tally]) -> dict[str, CategoryCount]:
     groups: dict[str, list[_Tally]] = {}
-    for problem, tally in scored:
-        groups.setdefault(UNCATEGORIZED if problem.category is None else problem.category, []).append(tally)
+    for tally in scored:
+        groups.setdefault(UNCATEGORIZED if tally.problem.category is None else tally.problem.category, []).append(tally)
     return {
         name: CategoryCount(
             total=len(tallies),
