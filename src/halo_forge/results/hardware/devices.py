@@ -20,7 +20,6 @@ from halo_forge.results.hardware.session import (
     max_known,
     merge_pairs,
 )
-from halo_forge.store import PhaseSpans
 from halo_forge.types import JSONObject
 
 GIB = 2**30
@@ -131,12 +130,12 @@ def _notes(session: Session) -> Iterator[str]:
         yield f"the machine slept for {asleep_s:.0f} s, or its clock was set forward; that time is in no figure"
 
 
-def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
+def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, float]]) -> str | None:
     """A message that names the largest part of the run that was not measured; ``None`` if enough of the run was."""
     work_s, missing_s = {}, {}  # by session
-    for number in sorted({*spans.generation, *spans.judging}):
-        phases = [phase[number] for phase in (spans.generation, spans.judging) if number in phase]
-        start, end = min(first for first, _ in phases), max(last for _, last in phases)
+    for number in sorted({number for phase in phases for number in phase}):
+        spans = [phase[number] for phase in phases if number in phase]
+        start, end = min(first for first, _ in spans), max(last for _, last in spans)
         slices = (period for session in sessions if session.number == number for period in session.slices)
         work_s[number] = max(0.0, end - start)
         missing_s[number] = work_s[number] - sum(max(0.0, min(one.end, end) - max(one.start, start)) for one in slices)

@@ -179,7 +179,7 @@ def summarize_hardware(
     if not sessions:
         return None
     reasons = MissingReasons()
-    gap = coverage_gap(sessions, spans)
+    gap = coverage_gap(sessions, spans.generation, spans.judging)
     sessions = [session for session in with_used_gpus(sessions) if session.slices]  # others were killed at once
     parts = [SessionSpan(session) for session in sessions]
     if gap is None:
@@ -188,7 +188,7 @@ def summarize_hardware(
         total = HardwareFigures(seconds=sum(part.seconds for part in parts))
         reasons.update(dict.fromkeys((name for name in HardwareFigures.model_fields if name != "seconds"), gap))
     phases = {
-        name: _phase(name, sessions, phase_spans, gap, total, reasons)
+        name: _phase(name, sessions, phase_spans, gap, reasons)
         for name, phase_spans in (("generation", spans.generation), ("verification", spans.judging))
     }
     energy_wh = reasons.record(gap or _all_energy_wh(sessions, total, reasons), "energy_wh")
@@ -221,10 +221,9 @@ def _phase(
     sessions: Sequence[Session],
     spans: dict[int, tuple[float, float]],
     gap: str | None,
-    total: HardwareFigures,
     reasons: MissingReasons,
 ) -> HardwareFigures | None:
-    gap = gap or coverage_gap(sessions, PhaseSpans(spans, {}))  # a small gap in the run may be most of a short phase
+    gap = gap or coverage_gap(sessions, spans)  # a small gap in the run may be most of a short phase
     reason = gap if spans else "this run had no such phase"
     if reason is not None:
         reasons[f"phases.{name}"] = reason
@@ -233,7 +232,7 @@ def _phase(
     phase_reasons = MissingReasons()
     figures = compute_figures(parts, phase_reasons)
     for key, why in phase_reasons.items():
-        if getattr(total, key) is not None:  # otherwise the whole run's reason applies
+        if key not in reasons:  # otherwise the whole run's reason applies
             reasons[f"phases.{name}.{key}"] = why
     return figures
 
