@@ -244,9 +244,8 @@ def _pids(try_read: ValueReader, handle: Any, processes: Callable[[Any], Sequenc
 
 def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Device]:
     """The CPU packages whose energy can be read."""
-    # Only whole packages: ``intel-rapl:0:0`` is a part of a package, and ``psys`` covers the whole platform.
-    top_zones = [zone for zone in sorted(powercap.glob("intel-rapl:*")) if zone.name.count(":") == 1]
-    names = {zone: read_sysfs(zone / "name") for zone in top_zones}
+    # Only whole packages: ``core``, ``uncore`` and ``dram`` are parts of one, and ``psys`` covers the whole platform.
+    names = {zone: read_sysfs(zone / "name") for zone in sorted(powercap.glob("intel-rapl:*"))}
     zones = [zone for zone, name in names.items() if name.startswith("package")]
     if not zones:
         raise NoDevices("this system has no RAPL (/sys/class/powercap/intel-rapl:*)")
