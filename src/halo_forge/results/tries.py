@@ -14,7 +14,6 @@ from fractions import Fraction
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.problems.base import ProblemSet
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
@@ -22,7 +21,7 @@ from halo_forge.results.summary import Totals
 from halo_forge.results.symptoms import Symptoms
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
-from halo_forge.types import Outcome, Prices
+from halo_forge.types import Outcome, Prices, Problem
 from halo_forge.types.plan import total
 from halo_forge.types.verdict import MAX_TRIES
 
@@ -135,10 +134,10 @@ class _TryTally:
 
 
 def with_tries(
-    result: Result, problems: ProblemSet, judged: Iterable[tuple[int, JudgedSample]], prices: Prices | None
+    result: Result, problems: Iterable[Problem], judged: Iterable[tuple[int, JudgedSample]], prices: Prices | None
 ) -> Result:
     """Add the later tries in `judged` (see `tries_of`) to `result`, which covers the first tries."""
-    by_id = {problem.id: problem for problem in problems.problems}
+    by_id = {problem.id: problem for problem in problems}
     tallies: dict[int, _TryTally] = defaultdict(_TryTally)
     symptoms = Symptoms()
     for number, retry in judged:

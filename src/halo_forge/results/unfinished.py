@@ -10,7 +10,7 @@ import contextlib
 import os
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
@@ -154,9 +154,8 @@ class RunWatch:
         no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
-            problems = replace(no_problems, problems=tuple(self._problems.values()))
             with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
-                result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
+                result = with_tries(result, self._problems.values(), tries_of(result, self.files), pending.prices)
 
         path, name = self.files.result, self.files.result.name.removesuffix(".json")
         return result.model_copy(update={"intervals": Intervals(), "path": str(path), "name": name})

@@ -137,7 +137,7 @@ def add_tries(result: Result, problems: ProblemSet, store: RunStore, prices: Pri
         return result
     from halo_forge.comparison.feedback_gain import feedback_gains  # slow to import, and most runs do not need it
 
-    result = with_tries(result, problems, tries_of(result, store.files), prices)
+    result = with_tries(result, problems.problems, tries_of(result, store.files), prices)
     return result.model_copy(update={"feedback_gain": feedback_gains(result, tries_of(result, store.files))})
 
 

@@ -137,7 +137,7 @@ def test_refused_later_tries_are_not_subtracted_from_the_first() -> None:
     problems, first = ProblemSet("p", "here", (PROBLEMS[0],)), judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER)
     refused = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="", refusal="too long", finish_reason=FinishReason.REFUSED)
     found = summarize(problems, [first], (1,), {**RUN, "tries": 3}, 1)
-    found = with_tries(found, problems, [(1, first), (2, refused), (3, refused)], None)
+    found = with_tries(found, problems.problems, [(1, first), (2, refused), (3, refused)], None)
     assert ("refused_later", 1, 2) in kinds(found)
 
 
@@ -382,7 +382,7 @@ def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     problems, first = ProblemSet("p", "here", (problem,)), judged(problem, 0, Outcome.WRONG_ANSWER)
     cut = judged(problem, 0, Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
     found = summarize(problems, [first], (1,), {**RUN, "tries": 2, "sampling": {"temperature": 0}}, 1)
-    (caveat,) = with_tries(found, problems, [(1, first), (2, cut)], None).caveats
+    (caveat,) = with_tries(found, problems.problems, [(1, first), (2, cut)], None).caveats
     assert "own max_tokens" in caveat.advice
 
 
