@@ -69,6 +69,15 @@ def state_of(files: RunFiles) -> RunState | None:
     return RunState.RUNNING if is_running else RunState.STOPPED
 
 
+def stamp_of(path: Path) -> tuple[int, int, int] | None:
+    """A file's inode, size and mtime, for detecting changes; ``None`` if the file is missing."""
+    try:
+        stat = os.stat(path)
+    except FileNotFoundError:
+        return None
+    return stat.st_ino, stat.st_size, stat.st_mtime_ns
+
+
 def is_running(result: Result) -> bool:
     """Whether a process was still working on the run when this result was read."""
     return result.unfinished is not None and result.unfinished.state is RunState.RUNNING
@@ -102,7 +111,7 @@ class RunWatch:
             self._start()
 
     def _start(self) -> None:
-        self._stamp = self._session_stamp()
+        self._stamp = stamp_of(self.files.pending)  # a new session, which may request other samples, changes it
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
         lines = intact_lines(self.files.problems, lambda raw: parse_stored(decode_line(raw)))
@@ -112,19 +121,11 @@ class RunWatch:
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
 
-    def _session_stamp(self) -> tuple[int, int] | None:
-        """The inode and mtime of ``x.pending.jsonl``. A new session, which may request other samples, changes them."""
-        try:
-            stat = self.files.pending.stat()
-        except FileNotFoundError:
-            return None
-        return stat.st_ino, stat.st_mtime_ns
-
     def read_new(self) -> Iterator[Restart | JudgedSample]:
         """Yield each sample that was judged since the last call. `store.judged` has its offset."""
         with self._reading():
             self.state = state_of(self.files)
-            is_new_session = self._session_stamp() not in (None, self._stamp)  # None: the run has no such file
+            is_new_session = stamp_of(self.files.pending) not in (None, self._stamp)  # None: the run has no such file
             if is_new_session or self.store.is_outdated():
                 self._start()
                 yield Restart()

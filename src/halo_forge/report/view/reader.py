@@ -5,7 +5,6 @@ Only outcomes and file offsets stay in memory. The texts of a problem are read a
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -26,7 +25,7 @@ from halo_forge.results.companion_files import (
 from halo_forge.results.failure_facts import outline_of
 from halo_forge.results.find import load_results
 from halo_forge.results.schema import Result, RunState
-from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, state_of
+from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, stamp_of, state_of
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.following import StoreFollower, Tail, line_at
@@ -67,11 +66,11 @@ class RunReader:
         """A value that changes with the run's state and with each new verdict. No file content is read."""
         files = self._files
         samples = [files.samples, *sorted(files.tries.glob("*.samples.jsonl"))]
-        return self._current_state(), [_stamp_of(path) for path in (self.path, files.pending, files.problems, *samples)]
+        return self._current_state(), [stamp_of(path) for path in (self.path, files.pending, files.problems, *samples)]
 
     def steps_version(self) -> object:
         """A value that changes with each new step of an episode. No file content is read."""
-        return _stamp_of(self._files.steps), _stamp_of(self._files.generated)
+        return stamp_of(self._files.steps), stamp_of(self._files.generated)
 
     def _current_state(self) -> RunState | None:
         return None if files_of_run(self.path) is None else state_of(self._files)
@@ -79,7 +78,7 @@ class RunReader:
     def update(self, *, samples: bool = True) -> None:
         """Read new data. With ``samples=False``, skip a finished run's samples, which its result does not need."""
         state = self._current_state()
-        stamp = (state, _stamp_of(self.path), _stamp_of(self._files.problems))
+        stamp = (state, stamp_of(self.path), stamp_of(self._files.problems))
         is_outdated = any(try_.store.is_outdated() for try_ in self._tries)
         if stamp != self._stamp or is_outdated:
             self._stamp = None  # so that the next update starts over too if `_start` raises
@@ -236,15 +235,6 @@ class RunReader:
         """The ids of all problems that the run has, or has samples of."""
         keys = [*self._tries[0].answers, *self._unjudged]
         return {*self._problems, *(self.result().problems or {}), *(problem for problem, _ in keys)}
-
-
-def _stamp_of(path: Path) -> tuple[int, int, int] | None:
-    """A file's inode, size and mtime, for detecting changes; ``None`` if the file is missing."""
-    try:
-        stat = os.stat(path)
-    except FileNotFoundError:
-        return None
-    return stat.st_ino, stat.st_size, stat.st_mtime_ns
 
 
 def _without_texts(sample: Sample) -> Sample:
