@@ -10,7 +10,7 @@ import contextlib
 import os
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
@@ -69,6 +69,15 @@ def state_of(files: RunFiles) -> RunState | None:
     return RunState.RUNNING if is_running else RunState.STOPPED
 
 
+def stamp_of(path: Path) -> tuple[int, int, int] | None:
+    """A file's inode, size and mtime, for detecting changes; ``None`` if the file is missing."""
+    try:
+        stat = os.stat(path)
+    except FileNotFoundError:
+        return None
+    return stat.st_ino, stat.st_size, stat.st_mtime_ns
+
+
 def is_running(result: Result) -> bool:
     """Whether a process was still working on the run when this result was read."""
     return result.unfinished is not None and result.unfinished.state is RunState.RUNNING
@@ -102,7 +111,7 @@ class RunWatch:
             self._start()
 
     def _start(self) -> None:
-        self._stamp = self._session_stamp()
+        self._stamp = stamp_of(self.files.pending)  # a new session, which may request other samples, changes it
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
         lines = intact_lines(self.files.problems, lambda raw: parse_stored(decode_line(raw)))
@@ -112,19 +121,11 @@ class RunWatch:
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
 
-    def _session_stamp(self) -> tuple[int, int] | None:
-        """The inode and mtime of ``x.pending.jsonl``. A new session, which may request other samples, changes them."""
-        try:
-            stat = self.files.pending.stat()
-        except FileNotFoundError:
-            return None
-        return stat.st_ino, stat.st_mtime_ns
-
     def read_new(self) -> Iterator[Restart | JudgedSample]:
         """Yield each sample that was judged since the last call. `store.judged` has its offset."""
         with self._reading():
             self.state = state_of(self.files)
-            is_new_session = self._session_stamp() not in (None, self._stamp)  # None: the run has no such file
+            is_new_session = stamp_of(self.files.pending) not in (None, self._stamp)  # None: the run has no such file
             if is_new_session or self.store.is_outdated():
                 self._start()
                 yield Restart()
@@ -154,9 +155,8 @@ class RunWatch:
         no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
-            problems = replace(no_problems, problems=tuple(self._problems.values()))
             with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
-                result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
+                result = with_tries(result, self._problems.values(), tries_of(result, self.files), pending.prices)
 
         path, name = self.files.result, self.files.result.name.removesuffix(".json")
         return result.model_copy(update={"intervals": Intervals(), "path": str(path), "name": name})
