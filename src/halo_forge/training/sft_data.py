@@ -28,7 +28,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fields import Characters, StrictRecord, Text, checked
 from halo_forge.problems.fingerprints import Fingerprint
-from halo_forge.problems.rows import has_tests
+from halo_forge.problems.rows import TEST_COLUMNS, has_tests
 from halo_forge.training.conversations import (
     THOUGHT,
     Conversation,
@@ -49,11 +49,11 @@ from halo_forge.training.sft_rows import (
     chatml_messages,
     continued,
     has_answers,
+    is_blank,
     parse_if_json,
 )
 from halo_forge.types import JSONObject, PromptStyle
 
-_ROLES = ("system", "user", "assistant", "tool")
 _REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
@@ -61,12 +61,6 @@ _NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 
 class _UnusableRow(Exception):
     """A row has no prompt or no answer, or is too long. Most published files have a few."""
-
-
-def _validate_role(value: str) -> str:
-    if value not in _ROLES:
-        raise PydanticCustomError("role", f"is none of {', '.join(_ROLES)}; write one of them")
-    return value
 
 
 def _validate_json(value: JSONObject) -> JSONObject:
@@ -105,9 +99,9 @@ class CallRecord(StrictRecord):
 class MessageRecord(StrictRecord):
     """One message of a conversation. Servers and data sets have three names for its thinking."""
 
-    role: Annotated[str, AfterValidator(_validate_role)]
+    role: Literal["system", "user", "assistant", "tool"]
     content: Characters
-    weight: Literal[0, 1] = 1
+    weight: Annotated[Literal[0, 1], BeforeValidator(parse_if_json)] = 1
     tool_calls: list[CallRecord] | None = None
     tool_call_id: Characters | None = None
     name: Characters | None = None
@@ -170,7 +164,7 @@ def as_problem_set(name: str) -> ProblemSet | None:
     if not os.path.isfile(name):  # a pipe can be read only once
         return None
 
-    source = Source(name, SampleFileError, COLUMNS)
+    source = Source(name, SampleFileError, COLUMNS | TEST_COLUMNS)
     with open_file(name, source) as stream:
         first = next(read_records(stream, source), None)
     if first is None or {"completion", "messages"} & set(map(str.lower, first.data)) or not has_tests(first.data):
@@ -260,18 +254,23 @@ class _Reader:
             encoded = self._conversation(record)
         else:
             for name, value in record.data.items():
-                if value is None or not str(value).strip():
-                    fault = "missing" if value is None else "empty"
-                    advice = "give 'prompt' and 'completion', or 'messages'"
-                    if value is None and row.unread:
-                        advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
-                    raise _UnusableRow(f"'{name}' is {fault}; {advice}")
+                if is_blank(value):
+                    raise _UnusableRow(self._about_empty(name, value, row))
             data = checked(TextsRecord, record, self.source)
             encoded = self._text(data.text, record) if data.text else self._pair(data.prompt, data.completion, record)
         if (length := encoded.longest) > self.max_length:
             what = f"an answer has {length} tokens with its prompt, and the model was made for {self.max_length}"
             raise _UnusableRow(f"{what}; leave it out")
         return encoded
+
+    def _about_empty(self, name: str, value: object, row: Row) -> str:
+        advice = "give 'prompt' and 'completion', or 'messages'"
+        if self.columns is not None:
+            name = (self.columns.prompt if name == "prompt" else self.columns.answer)[0]
+            advice = "fill it, or leave the row out"
+        elif value is None and row.unread:
+            advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
+        return f"{quote(name)} is {'missing' if value is None else 'empty'}; {advice}"
 
     def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:

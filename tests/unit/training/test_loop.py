@@ -222,12 +222,11 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
-def test_the_deleted_result_of_a_cycle_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The summary reads the teacher's cost from it, and the sham the size of the first round."""
-    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
-    result.unlink()
+def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    specs = executed(monkeypatch, missing=0)
+    drawn(tmp_path, kept=3, unscored=0).unlink()
     cycles(replace(PLAN, revision=1, teacher=Teacher("big")), tmp_path).draw(1)
-    assert [spec.output for spec in specs] == [str(result)]
+    assert [spec.model for spec in specs] == ["big"]
 
 
 def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -286,6 +285,23 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
     claim(place, now)
     assert final.run.exists() == final.samples.exists() == is_kept
     assert (tmp_path / "out.old-1" / final.samples.name).exists() != is_kept
+
+
+def test_an_interrupted_final_test_starts_again_if_a_deleted_cycle_is_given_up(tmp_path: Path) -> None:
+    (tmp_path / "out").mkdir()
+    place = begun(tmp_path / "out", done=2)
+    started = RunFiles.of(place.final).run
+    started.write_text("{}\n")
+    claim(place, replace(PLAN, cycles=2))
+    assert not started.exists()
+
+
+@pytest.mark.parametrize("result", ["cycle_2/samples.json", "final.json"])
+def test_the_teacher_is_fixed_by_later_work_if_the_first_cycle_was_deleted(tmp_path: Path, result: str) -> None:
+    place = begun(tmp_path, done=0)
+    (tmp_path / result).write_text("{}")
+    with pytest.raises(StoreError, match=r"teacher\.model"):
+        check_resumable(place, replace(PLAN, teacher=Teacher("big")), knows_base=True)
 
 
 def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(tmp_path: Path) -> None:

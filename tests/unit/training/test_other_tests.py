@@ -14,8 +14,9 @@ from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
-from halo_forge.training.exporting import model, sources
+from halo_forge.training.exporting import data, model, sources
 from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.model import ExportCheck
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
@@ -70,10 +71,13 @@ def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(("folder", "count"), [(".", 1), ("greedy", 1), ("also/other-0a1b", 3), ("cycle_1", 0)])
-def test_an_export_knows_the_problems_that_a_training_tested(tmp_path: Path, folder: str, count: int) -> None:
-    problems = load_problems("demo-train", 3)
+@pytest.mark.parametrize("name", ["demo-train", "mbpp-train"])
+def test_an_export_knows_the_problems_that_a_training_tested(
+    tmp_path: Path, name: str, folder: str, count: int
+) -> None:
+    problems = ProblemSet(name, name, load_problems("demo-train", 3).problems)
     RunPaths(tmp_path).plan.write_text(json.dumps({"test": [problems.problems[0].id]}))
-    assert sources.count_test_problems("demo-train", problems, tmp_path / folder / "final.json") == count
+    assert sources.count_test_problems(name, problems, tmp_path / folder / "final.json") == count
 
 
 @pytest.mark.parametrize(
@@ -92,6 +96,14 @@ def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_
     assert sources.count_test_problems(prompts, problems, None) == count
 
 
+@pytest.mark.parametrize(
+    ("options", "says"), [({"few_shot": "missing.jsonl", "n_few_shot": 1}, "missing.jsonl"), ({"html": ""}, "--html")]
+)
+def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, object], says: str) -> None:
+    with pytest.raises(UserError, match=says):
+        ExportCheck.of("demo", {"margin": 5, **options})
+
+
 def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:
     measured = result("run", [(1, 1)]).model_copy(update={"path": str(tmp_path / "run.jsonl")})
     with pytest.raises(UserError, match="its samples beside it"):
@@ -107,6 +119,18 @@ def test_an_export_of_a_folder_names_ignored_keys_and_keeps_its_problem_file(tmp
     with pytest.raises(UserError, match="which is an input"):
         export_data(spec, events.append, threading.Event())
     assert "timelimit" in str(events)
+
+
+@pytest.mark.parametrize("in_process", [True, None])
+def test_an_export_does_not_speak_of_the_process_of_a_problem_that_no_row_can_hold(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, in_process: bool | None
+) -> None:
+    loaded = load_problems(str(Path(__file__).parents[3] / "examples/project/problems.jsonl"), 1)
+    unusable = replace(loaded, problems=(replace(loaded.problems[0], in_process=in_process, fault="no tests"),))
+    monkeypatch.setattr(data, "load_problems", lambda *_, **__: unusable)
+    spec, events = ExportSpec(sources=["mine"], format="grpo", output=tmp_path / "x.jsonl"), list[object]()
+    assert export_data(spec, events.append, threading.Event()).dropped == {"its tests cannot be used": 1}
+    assert events == []
 
 
 def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -> None:

@@ -178,6 +178,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"query": "r", "response": "b", "history": [["q", "a"]]}, [("[u:q]", "a|"), ("[u:q][a:a][u:r]", "b|")]),
         ({"prompt": TURNS[:4], "completion": TURNS[4:]}, [("[s:s][u:q][a:a][u:r]", "b|")]),
         ({"messages": [*TURNS[1:2], TURNS[2] | {"loss": False}, *TURNS[3:]]}, [("[u:q][a:a][u:r]", "b|")]),
+        ({"messages": [TURNS[1], TURNS[2] | {"weight": "1"}]}, [("[u:q]", "a|")]),
         ({"messages": TURNS[1:3], "system": "s"}, [("[s:s][u:q]", "a|")]),
         (
             {"messages": [{"role": "developer", "content": [{"type": "text", "text": "s"}]}, *TURNS[1:3]]},
@@ -249,10 +250,26 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
         "chosen": {"from": "gpt", "value": "a"},
     }
     assert read_named(file(sharegpt), "conversations", "chosen") == [("[u:q]", "a|")]
+    other_roles = {"ask": [{"from": "user", "value": "q"}], "say": [{"from": "assistant", "value": "a"}]}
+    assert read_named(file(other_roles), "ask", "say") == [("[u:q]", "a|")]
+    with pytest.raises(SampleFileError, match="role' must be"):  # and is not learned as JSON
+        read_named(file({"ask": "q", "say": [{"role": "bot", "content": "a"}]}), "ask", "say")
     whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
+
+
+def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., str]) -> None:
+    assert read_named(file({"ask": "q", "say": TURNS[:3]}), "ask", "say") == [("[s:s][u:q]", "a|")]
+    assert read_named(file({"ask": "r", "say": TURNS}), "ask", "say") == [("[s:s][u:q][a:a][u:r]", "b|")]
+    asked_again = {"ask": "r", "say": TURNS[2:]}
+    assert read_named(file(asked_again), "ask", "say") == [("[u:r]", "a|"), ("[u:r][a:a][u:r]", "b|")]
+
+
+def test_an_empty_named_column_is_called_by_its_name(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="1: 'say' is missing; fill it, or leave the row out"):
+        read_named(file({"id": 1, "ask": "q", "say": ""}), "ask", "say")
 
 
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
@@ -312,6 +329,10 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "'completion' must be a string"),
+        ({"instruction": "q", "response": ["a", "b"], "system": "s"}, "'completion' must be a string"),
+        ({"instruction": "q", "output": [{"name": "a"}]}, "'completion' must be a string"),
+        ({"prompt": " ", "output": "a", "system": "s"}, "'prompt' is empty"),
+        ({"prompt": "", "completion": TURNS[2:3]}, "'prompt' is empty"),
         ({"text": "|"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
         ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is empty"),
@@ -329,9 +350,10 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE, {"role": "assistant", "content": " "}]}, "'messages[1].content' is empty"),
         ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' must be a string"),
-        ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' is none of system, user,"),
+        ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' must be 'system', 'user',"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1].tool_calls"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "function_call": {}}]}, "'messages[1].function"),
+        ({"messages": [MESSAGE, TURNS[2] | {"weight": 0.5}]}, "'messages[1].weight' must be 0 or 1"),
         ({"messages": calling()}, "'messages[1]' has tool calls, and 'tools' is missing"),
         ({"messages": calling(role="user"), "tools": TOOLS}, "'messages[1]' has tool calls; give it the role"),
         ({"messages": calling("{"), "tools": TOOLS}, "'messages[1].tool_calls[0].function.arguments' must be an obj"),
@@ -547,6 +569,10 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     for name in ("Output", "target", "Completion", "Code", "gold_sql", "conversation"):
         assert as_problem_set(file({"prompt": "Write f.", name: row["response"], "tests": row["tests"]})) is None
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
+
+
+def test_a_table_of_problems_may_have_capitals_in_its_header(file: Callable[..., str]) -> None:
+    assert as_problem_set(file("Prompt,Solution,Tests", "Write f.,def f(): return 1,assert f() == 1")) is not None
 
 
 def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: Callable[..., str]) -> None:
