@@ -117,33 +117,19 @@ class Judging:
 
     def settings(self, identity: JSONObject, ks: tuple[int, ...]) -> JSONObject:
         """The ``run`` section of the result file: the identity, and further details for readers."""
-        problems = identity["problems"]
-        protocol = {}
+        sandbox = with_tiers(identity["sandbox"], () if self.cluster is None else tuple(self.cluster.tiers))
+        sandbox["description"] = self.sandbox.description
+        run: JSONObject = {**identity, "k": list(ks), "sandbox": sandbox, "workers": self.workers}
         if self.problems.revision is not None:
-            problems = {**problems, "source": self.problems.source, "revision": self.problems.revision}
+            run["problems"] = {**run["problems"], "source": self.problems.source, "revision": self.problems.revision}
         if self.protocol is not None:
             options = {name: value for name, value in self.config.changed().items() if name not in ALWAYS_RECORDED}
-            changed = self.protocol.changes(identity) | options
-            protocol = {"protocol": {**self.protocol.identity(), "changed": changed}}
-        sandbox = with_tiers(identity["sandbox"], () if self.cluster is None else tuple(self.cluster.tiers))
-        return {
-            **identity,
-            **protocol,
-            "problems": problems,
-            "k": list(ks),
-            "sandbox": {**sandbox, "description": self.sandbox.description},
-            "workers": self.workers,
-            **self._cluster_settings(),
-            "halo_forge": __version__,
-            "python": platform.python_version(),
-            "platform": platform.platform(),
-        }
+            run["protocol"] = {**self.protocol.identity(), "changed": self.protocol.changes(identity) | options}
+        if self.cluster is not None:
+            commands = {} if self.nodes is None else self.nodes.commands()
+            run["cluster"] = {**self.cluster.description(), **({"commands": commands} if commands else {})}
 
-    def _cluster_settings(self) -> JSONObject:
-        if self.cluster is None:
-            return {}
-        commands = {} if self.nodes is None else self.nodes.commands()
-        return {"cluster": {**self.cluster.description(), **({"commands": commands} if commands else {})}}
+        return {**run, "halo_forge": __version__, "python": platform.python_version(), "platform": platform.platform()}
 
 
 @contextlib.contextmanager
