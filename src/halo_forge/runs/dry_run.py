@@ -30,7 +30,7 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
     if spec.samples_file is not None:
         return DryRun((_scoring_plan(spec, chosen, listener, cancel),), ())
     source = FromModel(spec, chosen, listener, cancel)
-    with open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True) as judging:
+    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True) as judging:
         run = check_and_plan(source, spec, chosen, judging)
         return DryRun((run,), (source.workload(judging.problems).precision(chosen.problems.name),))
 
@@ -50,8 +50,7 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
     source = FromFile(spec, chosen, listener, cancel)
     answered = set(count_samples(str(spec.samples_file), chosen.selection))
-    context = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
-    with context as judging:
+    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=answered) as judging:
         check_outputs(spec, source.output, chosen)
         resumption = source.resumption({**source.settings(), **judging.identity()}, judging.problems)
         resumption.check()

@@ -59,9 +59,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
     answered_ids = source.answered() if isinstance(source, FromFile) else None
     with ExitStack() as stack:
         with _noting_a_stop(listener, lambda: "stopped before the run was started or resumed"):
-            judging = stack.enter_context(
-                open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids)
-            )
+            judging = stack.enter_context(open_judging(chosen.problems, spec, listener, cancel, answered=answered_ids))
             stack.enter_context(source.open())
             if isinstance(source, FromModel):
                 source.skip_failed_set_ups(judging)

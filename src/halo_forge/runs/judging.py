@@ -138,7 +138,6 @@ def open_judging(
     settings: JudgingSettings,
     listener: Listener,
     cancel: threading.Event,
-    protocol: HarnessProtocol | None = None,
     *,
     dry_run: bool = False,
     answered: Container[str] | None = None,
@@ -152,6 +151,7 @@ def open_judging(
         answered: the ids of the problems that have a sample; ``None`` means all. Only these problems are set up.
         for_trainer: whether a Ray cluster is shared with the trainer's other processes, so that no CPU is reserved.
     """
+    protocol = settings.harness if isinstance(settings, ScoreSettings) else None
     config = settings.judge_config(problems.limits if protocol is None else protocol.limits)
     if config.python is None and (environment := environment_of(problems.problems)) is not None:
         config = replace(config, python=environment)

@@ -83,7 +83,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
         with contextlib.ExitStack() as stack:
             with within(titles[0]):
                 chosen = choose_problems(first)
-                context = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
+                context = open_judging(chosen.problems, first, ignore, cancel, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
             by_model = precisions.setdefault(chosen.problems.hash, [])
             for title in titles:
