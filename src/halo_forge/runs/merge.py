@@ -9,7 +9,6 @@ from dataclasses import astuple, dataclass, replace
 from itertools import groupby, pairwise
 from operator import itemgetter
 from pathlib import Path
-from typing import Any
 
 from halo_forge._util.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
@@ -232,7 +231,7 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
     return merged
 
 
-def _summary_settings(shard: _ShardResult) -> dict[str, Any]:
+def _summary_settings(shard: _ShardResult) -> JSONObject:
     """The settings that affect the numbers of a result, apart from its samples and verdicts."""
     cost = shard.result.cost
     return {
