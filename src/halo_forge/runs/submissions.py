@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from dataclasses import dataclass, replace
+from functools import cache
 
 from halo_forge.errors import ToolchainError
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Submission, Verdict
@@ -46,28 +47,26 @@ class SubmissionJudge:
     def __init__(self, verifier: Verifier) -> None:
         self._verifier = verifier
         self._lock = threading.Lock()
-        self._skip_reasons: dict[Language, str] = {}  # why a language can't be judged; empty if it can
+        self._prepare_once = cache(self._prepare_language)
 
     def judge(self, problem: Problem, submission: Submission) -> JudgedSubmission:
         """Judge a submission. Its verdict is that of the first case that fails."""
         if submission.language is None:
             return JudgedSubmission(submission, skipped="in another language, or in several files")
-        if skip_reason := self._prepare_language(submission.language):
-            return JudgedSubmission(submission, skipped=skip_reason)
+        with self._lock:
+            if skip_reason := self._prepare_once(submission.language):
+                return JudgedSubmission(submission, skipped=skip_reason)
         preamble = problem.preamble if submission.language is problem.language else None
         adapted = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
         verdict = judge(self._verifier, adapted, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
         return JudgedSubmission(submission, verdict)
 
     def _prepare_language(self, language: Language) -> str:
-        with self._lock:
-            if language not in self._skip_reasons:
-                skip_reason = f"in {language.info.title}, which --verifier {self._verifier.name} does not judge"
-                if language in self._verifier.languages:
-                    try:
-                        self._verifier.prepare(frozenset({language}))
-                        skip_reason = ""
-                    except ToolchainError as error:
-                        skip_reason = f"in {language.info.title}: {error}"
-                self._skip_reasons[language] = skip_reason
-            return self._skip_reasons[language]
+        """Returns why the language can't be judged; empty if it can."""
+        if language not in self._verifier.languages:
+            return f"in {language.info.title}, which --verifier {self._verifier.name} does not judge"
+        try:
+            self._verifier.prepare(frozenset({language}))
+        except ToolchainError as error:
+            return f"in {language.info.title}: {error}"
+        return ""
