@@ -13,6 +13,7 @@ from __future__ import annotations
 import hashlib
 import os
 import sys
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -63,13 +64,11 @@ class CountedSamples:
     @classmethod
     def counted_before(cls, path: str, sha256: str, total: int) -> CountedSamples | None:
         """The state from an earlier count; ``None`` if the hash is no longer `sha256`, or `path` is a folder."""
-        try:
+        with suppress(OSError):
             state = None if os.path.isdir(path) else _state(path)
-            if not isinstance(state, _FileStat) or _hash(path, state.size) != sha256 or _state(path) != state:
-                return None
-        except OSError:
-            return None
-        return cls(path, total, sha256, state)
+            if isinstance(state, _FileStat) and _hash(path, state.size) == sha256 and _state(path) == state:
+                return cls(path, total, sha256, state)
+        return None
 
     def has_grown(self) -> bool:
         """Whether the file has grown since it was counted.
