@@ -100,12 +100,12 @@ class FromFile:
         may_differ = self._stored_file and self._stored_count is None
         changed = changed_sample(self._path, self._selection, self._files.samples) if may_differ else None
         if changed is None:
-            return Resumption.of(self.output, identity, self._spec, problems)
+            return Resumption(self.output, identity, self._spec, problems)
         if self._has_old_format and self._stored_file.get("sha256") == self._counted_samples.sha256:  # it was misread
-            return Resumption.of(self.output, identity, self._spec.model_copy(update={"fresh": True}), problems)
+            return Resumption(self.output, identity, self._spec.model_copy(update={"fresh": True}), problems)
         problem_id, index = changed
         change = f"samples_file: sample {index} of '{problem_id}' has changed"
-        return Resumption.of(self.output, identity, self._spec, problems, (change,))
+        return Resumption(self.output, identity, self._spec, problems, (change,))
 
     def plan(self, problems: int, *, starts_over: bool) -> RunPlan:
         """The plan for judging the samples. `problems` is the number of answered problems that can be judged."""

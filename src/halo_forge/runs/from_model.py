@@ -450,7 +450,7 @@ class FromModel:
             changes += tuple(identity.prompt_differences(stored, requested))
         if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
             changes = ()  # rejudging alone needs no model
-        return Resumption.of(self.output, requested, self._spec, problems, changes)
+        return Resumption(self.output, requested, self._spec, problems, changes)
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
@@ -19,7 +18,7 @@ from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
-from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
+from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
@@ -88,7 +87,6 @@ def check_weights(stored: JSONObject, fingerprint: JSONObject) -> tuple[tuple[st
     return (), None
 
 
-@dataclass(frozen=True, slots=True)
 class Resumption:
     """The request to resume the run whose result file is `output`, or to start it if there is none.
 
@@ -97,24 +95,25 @@ class Resumption:
         stored: the identity of the `started_run`, as read before the run is locked.
         earlier: the stored problems, if an earlier version stored them.
         other_differences: further differences from the stored run, which the caller has found.
+        renamed: the current id for each stored id that has changed.
+        corrects_problems: whether this version reads the problems differently from the one that stored the run.
+        rejudges: whether every text gets a new verdict. The settings that decide verdicts may then differ.
     """
 
-    output: Path
-    identity: JSONObject
-    spec: RunSpec
-    stored: JSONObject
-    earlier: EarlierProblems | None
-    other_differences: tuple[str, ...]
-
-    @classmethod
-    def of(
-        cls, output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, changes: tuple[str, ...] = ()
-    ) -> Resumption:
+    def __init__(
+        self, output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, changes: tuple[str, ...] = ()
+    ) -> None:
+        self.output, self.identity, self.spec = output, identity, spec
+        self.other_differences = changes
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
-            stored = {} if spec.fresh else started_run(files)
-            return cls(output, identity, spec, stored, earlier_problems(files, stored, problems, spec), changes)
+            self.stored: JSONObject = {} if spec.fresh else started_run(files)
+            self.earlier = earlier_problems(files, self.stored, problems, spec)
+
+        self.renamed: Mapping[str, str] = {} if self.earlier is None else self.earlier.renamed
+        self.corrects_problems = self.earlier is not None and self.earlier.are_corrected
+        self.rejudges = spec.rejudge or self.corrects_problems
 
     def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
         """Start or resume the run. Raises `StoreError` if the stored run has other settings, or cannot be written."""
@@ -150,21 +149,6 @@ class Resumption:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
         scores_again = self.spec.samples_file is not None and "samples_file" in self.stored
         return self.spec.fresh or (scores_again and self.corrects_problems)
-
-    @property
-    def renamed(self) -> Mapping[str, str]:
-        """The current id for each stored id that has changed."""
-        return {} if self.earlier is None else self.earlier.renamed
-
-    @property
-    def corrects_problems(self) -> bool:
-        """Whether this version reads the problems differently from the one that stored the run."""
-        return self.earlier is not None and self.earlier.are_corrected
-
-    @property
-    def rejudges(self) -> bool:
-        """Whether every text gets a new verdict. The settings that decide verdicts may then differ."""
-        return self.spec.rejudge or self.corrects_problems
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""

@@ -46,7 +46,7 @@ def store_run(stored: JSONObject, name: str = "a") -> None:
 
 def resumed(problems: ProblemSet, changes: JSONObject | None = None, **settings: Any) -> tuple[RunStore, list[str]]:
     events, requested = Events(), identity_of(problems, **changes or {})
-    resumption = Resumption.of(FILES.result, requested, spec(**settings), problems)
+    resumption = Resumption(FILES.result, requested, spec(**settings), problems)
     resumption.check()
     with resumption.open(lambda *_: None, events) as store:
         assert store.identity == read_json("r.run.json")

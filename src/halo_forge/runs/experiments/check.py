@@ -110,7 +110,7 @@ def _check_stored_problems_and_verdicts(spec: RunSpec, output: Path, judging: Ju
         return
     generation = {"model": stored.get("model"), "sampling": stored.get("sampling")}
     requested = stored_settings(generation | judging.identity(), judging.problems)
-    Resumption.of(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
+    Resumption(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
