@@ -182,7 +182,7 @@ class Workload:
         estimates = [(p, tokens) for p, tokens in zip(self.problems, lengths, strict=True) if p.prompt_tokens is None]
         needed_contexts = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in estimates]
         largest = max(needed_contexts, default=0)
-        advice = f"give the model a context of about {largest:,}, or leave these problems out with --only"
+        advice = f"give the model a context of about {largest:,}, or leave these problems out"
         if too_long := sum(tokens >= context for _, tokens in estimates):
             longest, tokens = max(estimates, key=lambda pair: pair[1])
             yield (

@@ -135,7 +135,7 @@ def test_prompts_that_leave_too_little_context_get_a_warning() -> None:
         plan_of(workload(long, samples=1)).prompt_tokens,
     )
     assert tokens is not None
-    advice = f"give the model a context of about {tokens + 50}, or leave these problems out with --only"
+    advice = f"give the model a context of about {tokens + 50}, or leave these problems out"
     assert plan_of(work, tokens).warnings == (
         f"prompts longer than the context of {tokens} tokens: about 1 of 3 ('long' has about {tokens}); they get no "
         f"answer, so {advice}",
