@@ -15,6 +15,7 @@ from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import Checkpoint
 from halo_forge.solvers.prompts import prompt_for
+from halo_forge.training.resources import model_bytes
 from halo_forge.types import Language, Problem, PromptStyle
 
 pytest.importorskip("torch", reason="engine transformers is not installed (torch)")
@@ -148,6 +149,10 @@ def test_quantised_weights_keep_their_scales(quantized: Any, plain: Path) -> Non
     for model in (floats, kept):
         assert torch.corrcoef(torch.stack([logits(model).flatten(), expected.flatten()]))[0, 1] > 0.85
         assert written(model) == written(floats)
+
+
+def test_a_model_trained_from_quantised_weights_is_planned_at_its_full_size(plain: Path) -> None:
+    assert model_bytes(in_fp8(plain)) == pytest.approx(model_bytes(plain), rel=0.05)
 
 
 @pytest.mark.parametrize("quantized", [in_fp8, PACKED])

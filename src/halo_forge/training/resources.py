@@ -8,7 +8,7 @@ from pathlib import Path
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import UserError, pluralise
-from halo_forge.models.directories import resolve, weight_bytes
+from halo_forge.models.directories import resolve
 from halo_forge.training.enums import KeepMerged
 
 OPTIMISER_COPIES = 3  # adapter-sized tensors: the gradient, and AdamW's two moments
@@ -79,5 +79,9 @@ class DiskNeeds:
 
 
 def model_bytes(base: Path) -> int:
-    """The size of a model's weights. The trained model has the same size, unless the base is quantised."""
-    return weight_bytes(resolve(base).base)
+    """The size of a model that is trained from `base`. It is not quantised, even if the base is."""
+    from halo_forge.models.transformers.load import float32_bytes, read_config, stored_dtype
+
+    weights = resolve(base)
+    config = read_config(weights)
+    return int(float32_bytes(weights, config) / 4 * stored_dtype(config).itemsize)
