@@ -468,8 +468,15 @@ def other_base(base: Path, model_type: str, **settings: Any) -> Path:
     return base
 
 
-def test_a_model_without_attention_learns(base: Path) -> None:
-    given = job(other_base(base, "mamba"), settings=ONE_PASS)
+@pytest.mark.parametrize(
+    ("model_type", "settings"),
+    [
+        ("mamba", {}),  # it has no attention heads
+        ("llama4_text", {"num_attention_heads": 4, "num_key_value_heads": 2, "head_dim": 8, "num_local_experts": 2}),
+    ],
+)
+def test_an_unusual_architecture_learns(base: Path, model_type: str, settings: dict[str, int]) -> None:
+    given = job(other_base(base, model_type, **settings), settings=ONE_PASS)
     trained(given)
     check_figures(read_figures(given.place / FIGURES))
 
@@ -479,6 +486,16 @@ def test_a_router_that_extends_a_linear_layer_learns(base: Path) -> None:
     given = job(base, settings=replace(ONE_PASS, layers=(Layers.ROUTERS,)))
     trained(given)
     check_figures(read_figures(given.place / FIGURES))
+
+
+def test_a_router_inside_the_experts_is_a_router() -> None:
+    with torch.device("meta"):
+        model = transformers.AutoModelForCausalLM.from_config(transformers.JetMoeConfig(num_hidden_layers=1))
+    assert {target.kind for target in layers._targets(model) if ".router." in target.name} == {Layers.ROUTERS}
+
+
+def test_active_experts_may_be_given_for_each_layer() -> None:
+    assert layers._experts_per_token(transformers.HunYuanMoEV1Config(num_hidden_layers=2, moe_topk=[8, 8])) == 8
 
 
 def test_the_parts_of_an_attention_layer_count_as_attention() -> None:

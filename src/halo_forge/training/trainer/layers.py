@@ -2,6 +2,8 @@
 
 PEFT's own ``all-linear`` is not used: it includes the routers and experts of only some MoE models, gives adapters to
 vision layers that never see an input, and is rejected for Mamba.
+
+Limits: experts that are stored in one flat matrix, as in DBRX, get no adapter and are not listed as frozen.
 """
 
 from __future__ import annotations
@@ -116,7 +118,7 @@ def _is_bypassed(name: str, parent: Any) -> bool:
 
 def _kind_of_linear(name: str, parent: Any) -> Layers:
     path = set(name.split("."))
-    if "experts" in path:
+    if "experts" in path and "router" not in path:  # a module of experts may contain its router
         return Layers.EXPERTS
     if path & _ROUTER_NAMES:
         return Layers.ROUTERS
@@ -124,8 +126,8 @@ def _kind_of_linear(name: str, parent: Any) -> Layers:
 
 
 def _experts_per_token(config: Any) -> int:
-    counts = (getattr(config, key, None) for key in _ACTIVE_EXPERTS_KEYS)
-    return next((count for count in counts if isinstance(count, int) and count > 0), 1)
+    count = next(filter(None, (getattr(config, key, None) for key in _ACTIVE_EXPERTS_KEYS)), 1)
+    return int(max(count) if isinstance(count, list) else count)  # a list has one for each layer
 
 
 def _regex_for_all_layers(name: str) -> str:

@@ -103,6 +103,8 @@ class LoraTrainer:
         self.settings = replace(job.settings, seed=job.settings.seed % SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
         base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
+        if base.base_model is base:  # Llama 4 misnames its backbone, which TRL calls to compute the loss
+            base.base_model_prefix = "model"
         self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
         self._end_map = self._end_replacements(base)
         adapted = with_new_adapter(base, self.settings)
