@@ -9,7 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.models.registry import find_model
+from halo_forge.problems import load_problems
 from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.training import plan as plans
 from halo_forge.training.job import Speeds
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
@@ -38,6 +40,15 @@ def test_a_group_is_one_observation(tmp_path: Path) -> None:
     test = tuple(replace(problem, group=str(number % 3)) for number, problem in enumerate(setup.parts.test))
     (precision,) = preview(replace(setup, parts=replace(setup.parts, test=test))).precision
     assert (precision.half_width, precision.smallest_difference) == (half_width(3), None)
+
+
+def test_a_set_in_another_language_is_planned_without_the_system_prompt(tmp_path: Path) -> None:
+    def prompt_tokens(**options: Any) -> int | None:
+        setup, other = set_up(tmp_path, **options), plans.TestSet("other", "key", (), (), same_language=False)
+        setup = replace(setup, plan=replace(setup.plan, also_test=(other,)), others={"other": load_problems("demo")})
+        return preview(setup).runs[-1].prompt_tokens
+
+    assert prompt_tokens(system_prompt="You write Rust.") == prompt_tokens()
 
 
 def test_the_advice_about_a_teacher_names_its_option(tmp_path: Path) -> None:

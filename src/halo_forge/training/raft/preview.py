@@ -37,7 +37,7 @@ from halo_forge.training.examples import context_length, load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.merged import has_merged_weights
-from halo_forge.training.phases import Trainer
+from halo_forge.training.phases import FOR_OTHER_LANGUAGE, Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
@@ -124,6 +124,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         for test in further_tests(plan, paths):
             problems = parts.test if test.folder == paths.greedy else setup.others[test.problems.prompts].problems
             settings = shared | {"samples": test.sampling.samples, "tries": None}
+            settings |= {} if test.problems.same_language else FOR_OTHER_LANGUAGE
             for name in test.models:
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
 
