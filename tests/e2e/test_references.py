@@ -52,3 +52,12 @@ def test_sft_learns_a_problem_set_and_a_run_warns_of_it(halo: CommandLine) -> No
 def test_a_dry_run_refuses_a_base_model_where_the_run_would(halo: CommandLine, option: str) -> None:
     answer = halo("benchmark", "full", *TRAINING, "-p", "set.jsonl", "--engine", "transformers", option, "--dry-run")
     assert "this model gets completion prompts" in answer.complaint
+
+
+def test_a_dry_run_asks_the_teacher_in_the_students_style(halo: CommandLine) -> None:
+    shutil.copytree(DIGITS, halo.directory / "teacher")
+    (halo.directory / "model/chat_template.jinja").write_text("{% for m in messages %}{{ m.content }}{% endfor %}")
+    options = "-p set.jsonl --engine transformers --teacher teacher --dry-run"
+    complaint = halo("benchmark", "full", *TRAINING, *options.split()).complaint
+    assert "asked with the student's prompts" in complaint
+    assert "has no chat template" in complaint

@@ -209,11 +209,12 @@ def dry_run_preview(setup: Setup) -> DryRun:
     base, student, downloads = _plan_student(source, plan, (*parts.train, *parts.dev, *parts.test))
     teacher = _UNKNOWN_ENGINE
     if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples)):
-        settings = plan.teacher.settings
+        style = plan.settings.prompt_style if base is None else load_tokenizer(base, student_sampling(plan)).style
+        settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
         try:
             teacher, missing = _plan_engine(find_model(plan.teacher.model, settings.engine), settings, parts.train)
         except ModelError as error:
-            raise ModelError(f"--teacher: {for_teacher(str(error))}") from None
+            raise ModelError(f"--teacher, asked with the student's prompts: {for_teacher(str(error))}") from None
         downloads += missing
     check_writable(paths.root, str(paths.root))
     check_enough_steps(plan)
