@@ -88,6 +88,7 @@ from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, Run
 from halo_forge.verifiers import feedback
 
 _SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
+_FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
 
 
 class FromModel:
@@ -120,7 +121,7 @@ class FromModel:
         self._chooses_gap_limit = spec.max_tokens is None and chosen.problems.problems[0].suffix is not None
         spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
-        self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
+        self._model = _FUNCTION if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_overrides()
         sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.selection, listener))
         self._solver = choose_solver(spec, listener)
@@ -155,7 +156,7 @@ class FromModel:
         spec, model, files = self._spec, self._model, RunFiles.of(output)
         self._adopt_stored_defaults(output)
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
-        if not isinstance(model, ModelSource):  # a Python function
+        if callable(spec.model):
             return sampling
         concurrency, options = spec.concurrency, spec.engine_option
         check_request(EngineRequest(model, self._sampling, longest_prompt=0, concurrency=concurrency, options=options))
@@ -274,11 +275,11 @@ class FromModel:
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
-        return missing_download(self._model) if isinstance(self._model, ModelSource) else None
+        return missing_download(self._model)
 
     def preview(self, *, can_open: bool) -> AbstractContextManager[None]:
         """Like `open`, for a dry run. A plug-in's engine is not opened, because that may have side effects."""
-        if can_open and (not isinstance(self._model, ModelSource) or self._model.engine in ENGINES):
+        if can_open and (callable(self._spec.model) or self._model.engine in ENGINES):
             return self.open(dry_run=True)
         self.output = self._result_file()
         return contextlib.nullcontext()
@@ -299,8 +300,7 @@ class FromModel:
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
         stored = self._kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
-        engine_name = self._model.engine if isinstance(self._model, ModelSource) else "function"
-        engine = engine_plan(self._engine) if self._is_open else EnginePlan(engine_name)
+        engine = engine_plan(self._engine) if self._is_open else EnginePlan(self._model.engine)
         workload = self.workload(problems)
         plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
         episodes = self._episode_plan(plan.samples - plan.generated)
@@ -340,10 +340,7 @@ class FromModel:
         """
         if self._spec.model_name:
             return self._spec.model_name
-        if not isinstance(self._model, ModelSource):
-            name = "function"
-        else:
-            name = self._engine.info.name if self._is_open else self._model.name
+        name = self._engine.info.name if self._is_open else self._model.name
         agent = self._solver.agent
         return name if agent is None or agent.program is None else f"{name} in {agent.program}"
 
@@ -351,12 +348,12 @@ class FromModel:
         # A function does its own sampling, so only a setting that --greedy implies is known.
         unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in self._spec.chosen_sampling())
         self._sampling = replace(self._sampling, left_to_server=unknown_settings)
-        return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
+        return FunctionEngine(function, self._sampling, self._spec.model_name or _FUNCTION.name)
 
     def _open_model(self, dry_run: bool) -> Engine | Sampler:
         spec, source, problems = self._spec, self._model, self._chosen.problems.problems
-        if not isinstance(source, ModelSource):
-            return self._open_function(source)
+        if callable(spec.model):
+            return self._open_function(spec.model)
 
         if spec.model_name:
             source = replace(source, name=spec.model_name)
