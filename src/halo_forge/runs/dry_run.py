@@ -82,9 +82,8 @@ def plan_without_engines(specs: Mapping[str, RunSpec], alpha: float, cancel: thr
     runs = []
     for title, spec in specs.items():
         source = FromModel(spec, chosen, ignore, cancel)
-        with source.preview(can_open=False):
-            source.check(source.output)
-            runs.append(replace(source.plan(chosen.problems), title=title))
+        source.check()
+        runs.append(replace(source.plan(chosen.problems), title=title))
     return DryRun(tuple(runs), (source.workload(chosen.problems).precision(chosen.problems.name, alpha),))
 
 

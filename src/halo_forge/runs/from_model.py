@@ -98,10 +98,9 @@ class FromModel:
         scope: the stored samples that the result covers.
         judgeable: the samples to generate. It excludes those of problems that cannot be judged.
         wanted, total: the number of samples in `scope`, and in `judgeable`.
-        output: the result file. Like the engine, it is known once the model is open.
+        output: the result file. Its default name may change in `open`, when a server has named its model.
     """
 
-    output: Path
     _engine: Engine | Sampler
     _size_bytes: int | None = None
     _gguf_file: Path | None = None
@@ -127,6 +126,7 @@ class FromModel:
         self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
         self._set_problems(chosen)
+        self.output = self._result_file()
 
     def _set_problems(self, chosen: ChosenProblems) -> None:
         spec, problems, self._chosen = self._spec, chosen.problems.problems, chosen
@@ -148,13 +148,13 @@ class FromModel:
         if custom:
             self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
 
-    def check(self, output: Path) -> JSONObject:
+    def check(self) -> JSONObject:
         """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.
 
         Returns the sampling settings, as far as they are known without the model.
         """
-        spec, model, files = self._spec, self._model, RunFiles.of(output)
-        self._adopt_stored_defaults(output)
+        spec, model, files = self._spec, self._model, RunFiles.of(self.output)
+        self._adopt_stored_defaults()
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
         if callable(spec.model):
             return sampling
@@ -180,13 +180,13 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        if os.path.exists(RunFiles.of(self._result_file()).run):  # a list of servers may be too long for a file name
-            self._adopt_stored_defaults(self._result_file())
+        if os.path.exists(RunFiles.of(self.output).run):  # a list of servers may be too long for a file name
+            self._adopt_stored_defaults()
         self._engine = self._open_model(dry_run)
         try:
             self._is_open = True
             self.output = self._result_file()
-            if self._adopt_stored_defaults(self.output):  # only now do we know a server's model name
+            if self._adopt_stored_defaults():  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
@@ -237,15 +237,15 @@ class FromModel:
     def _result_file(self) -> Path:
         return result_file(self._spec.output, self._chosen.run_name(self._name))
 
-    def _adopt_stored_defaults(self, output: Path) -> bool:
+    def _adopt_stored_defaults(self) -> bool:
         """Keep the defaults with which the stored run was started. Returns whether the settings changed."""
         if self._spec.fresh:
             return False
         before, usual = self._sampling, self._spec.sampling_settings()
-        revision = self._spec.prompt_revision or stored_prompt_revision([output]) or usual.prompt_revision
+        revision = self._spec.prompt_revision or stored_prompt_revision([self.output]) or usual.prompt_revision
         self._sampling = replace(before, prompt_revision=revision)
         if self._chooses_gap_limit:  # the default depends on the problems, of which the stored run may have had others
-            self._sampling = replace(self._sampling, max_tokens=stored_gap_limit([output]) or usual.max_tokens)
+            self._sampling = replace(self._sampling, max_tokens=stored_gap_limit([self.output]) or usual.max_tokens)
         return self._sampling != before
 
     def _report_engine_and_prompts(self) -> None:
@@ -281,13 +281,12 @@ class FromModel:
         """Like `open`, for a dry run. A plug-in's engine is not opened, because that may have side effects."""
         if can_open and (callable(self._spec.model) or self._model.engine in ENGINES):
             return self.open(dry_run=True)
-        self.output = self._result_file()
         return contextlib.nullcontext()
 
     def check_without_generating(self, judging: Judging) -> None:
         """Run the checks of `resumption` and `work`, or only those of `check` if the model is not open."""
         if not self._is_open:
-            self.check(self.output)
+            self.check()
             return
         self.resumption({**self.settings(), **judging.identity()}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))

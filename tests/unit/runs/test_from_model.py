@@ -338,7 +338,7 @@ def test_a_template_without_the_suffix_is_alarming() -> None:
 def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None:
     def check(**settings: Any) -> JSONObject:
         run_spec = spec(**settings)
-        return FromModel(run_spec, choose_problems(run_spec), ignore, threading.Event()).check(Path("r.json"))
+        return FromModel(run_spec, choose_problems(run_spec), ignore, threading.Event()).check()
 
     def store(identity: JSONObject) -> None:
         with RunStore.open(Path("r.json"), identity, fresh=True) as opened:

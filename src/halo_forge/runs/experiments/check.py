@@ -94,7 +94,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 with within(title):
                     check_outputs(spec, output, chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
-                    sampling = source.check(output)
+                    sampling = source.check()
                     _check_stored_problems_and_verdicts(spec, output, judging)
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
@@ -114,8 +114,7 @@ def _check_stored_problems_and_verdicts(spec: RunSpec, output: Path, judging: Ju
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
-    with source.preview(can_open=False):
-        run = source.plan(judging.problems)
+    run = source.plan(judging.problems)
     # A complete run needs no model, so skip the checks that would fail if its server is down.
     is_complete = run.judged == run.samples and run.completion_tokens == 0
     return check_and_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
