@@ -38,11 +38,16 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
 def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
     """Check a run's model, its files and its stored samples, and return its plan."""
     download = source.missing_download()
-    with source.preview(can_open=download is None):
-        judging = source.drop_oversized_problems(judging, dry_run=True)
+    if download is not None or source.has_plugin_engine():  # opening a plug-in's engine may have side effects
         check_outputs(spec, source.output, chosen)
-        source.check_without_generating(judging)
+        source.check()
         run = source.plan(judging.problems)
+    else:
+        with source.open(dry_run=True):
+            judging = source.drop_oversized_problems(judging, dry_run=True)
+            check_outputs(spec, source.output, chosen)
+            source.check_without_generating(judging)
+            run = source.plan(judging.problems)
     run = with_downloads(run, [] if download is None else [download])
     return _add_judging_set_up(run, judging.problems.problems, spec, judging)
 

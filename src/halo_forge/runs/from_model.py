@@ -212,8 +212,6 @@ class FromModel:
 
     def drop_oversized_problems(self, judging: Judging, *, dry_run: bool = False) -> Judging:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
-        if not self._is_open:
-            return judging
         chosen = replace(self._chosen, problems=judging.problems)
         fitting = fitting_problems(chosen, self._engine, self._listener, None if dry_run else self._cancel)
         if fitting is judging.problems:
@@ -277,17 +275,11 @@ class FromModel:
         """The model, if `open` would download it."""
         return missing_download(self._model)
 
-    def preview(self, *, can_open: bool) -> AbstractContextManager[None]:
-        """Like `open`, for a dry run. A plug-in's engine is not opened, because that may have side effects."""
-        if can_open and (callable(self._spec.model) or self._model.engine in ENGINES):
-            return self.open(dry_run=True)
-        return contextlib.nullcontext()
+    def has_plugin_engine(self) -> bool:
+        return self._model is not _FUNCTION and self._model.engine not in ENGINES
 
     def check_without_generating(self, judging: Judging) -> None:
-        """Run the checks of `resumption` and `work`, or only those of `check` if the model is not open."""
-        if not self._is_open:
-            self.check()
-            return
+        """Run the checks of `resumption` and `work` on the open model."""
         self.resumption({**self.settings(), **judging.identity()}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
