@@ -62,8 +62,8 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             judging = stack.enter_context(
                 open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids)
             )
-            stack.enter_context(source.open())
             if isinstance(source, FromModel):
+                stack.enter_context(source.open())
                 source.skip_failed_set_ups(judging)
                 judging = source.drop_oversized_problems(judging)
             outputs = Outputs.declared(spec, source.output, judging.problems.problems)
@@ -96,11 +96,13 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 listener(Note(_BUSY_MACHINE))
 
             problems = judging.problems
+            judged = source.scope.of(store.read_judged(), timed=covers_whole_run)
             if isinstance(source, FromModel):
                 problems = replace(problems, caveats=(*problems.caveats, *source.caveats(store, problems)))
+                judged = source.counted(judged)
             result = summarize(  # times and hardware were measured for the whole run, so a part of it gets none
                 problems,
-                source.counted(source.scope.of(store.read_judged(), timed=covers_whole_run)),
+                judged,
                 spec.ks,
                 _run_section(spec, judging, settings, source.description(store)),
                 source.wanted,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -23,7 +23,7 @@ from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.resume import Resumption
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, Scope, Times
+from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
@@ -82,10 +82,6 @@ class FromFile:
             return None
         return set(count_samples(self._path, self._problems)) if self.total else set()
 
-    def open(self) -> contextlib.AbstractContextManager[None]:
-        """Return a context manager that does nothing: samples from a file need no model to be loaded."""
-        return contextlib.nullcontext()
-
     def settings(self) -> JSONObject:
         """The part of the run's identity that identifies the samples file."""
         described = {"name": self._name, "sha256": self._counted_samples.sha256, "samples": self.total}
@@ -141,10 +137,6 @@ class FromFile:
                 yield GeneratedSample(sample, Times())
         except SampleFileError as error:  # the file had no error when it was counted
             raise self._counted_samples.changed() from error
-
-    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
-        """The samples that the result counts. For a samples file, these are exactly the stored ones."""
-        return judged
 
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""

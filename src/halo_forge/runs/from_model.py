@@ -564,7 +564,7 @@ class FromModel:
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
         return judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 
-    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterator[JudgedSample]:
         """The samples that the result counts: the stored ones, plus placeholders for problems that cannot be judged."""
         return with_unjudgeable(judged, self._chosen.problems.problems, self._spec.samples_each)
 
