@@ -88,6 +88,7 @@ from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, Run
 from halo_forge.verifiers import feedback
 
 _SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
+_FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
 
 
 class FromModel:
@@ -97,10 +98,9 @@ class FromModel:
         scope: the stored samples that the result covers.
         judgeable: the samples to generate. It excludes those of problems that cannot be judged.
         wanted, total: the number of samples in `scope`, and in `judgeable`.
-        output: the result file. Like the engine, it is known once the model is open.
+        output: the result file. Its default name may change in `open`, when a server has named its model.
     """
 
-    output: Path
     _engine: Engine | Sampler
     _size_bytes: int | None = None
     _gguf_file: Path | None = None
@@ -120,12 +120,13 @@ class FromModel:
         self._chooses_gap_limit = spec.max_tokens is None and chosen.problems.problems[0].suffix is not None
         spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
-        self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
+        self._model = _FUNCTION if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_overrides()
         sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.selection, listener))
         self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
         self._set_problems(chosen)
+        self.output = self._result_file()
 
     def _set_problems(self, chosen: ChosenProblems) -> None:
         spec, problems, self._chosen = self._spec, chosen.problems.problems, chosen
@@ -147,15 +148,15 @@ class FromModel:
         if custom:
             self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
 
-    def check(self, output: Path) -> JSONObject:
+    def check(self) -> JSONObject:
         """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.
 
         Returns the sampling settings, as far as they are known without the model.
         """
-        spec, model, files = self._spec, self._model, RunFiles.of(output)
-        self._adopt_stored_defaults(output)
+        spec, model, files = self._spec, self._model, RunFiles.of(self.output)
+        self._adopt_stored_defaults()
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
-        if not isinstance(model, ModelSource):  # a Python function
+        if callable(spec.model):
             return sampling
         concurrency, options = spec.concurrency, spec.engine_option
         check_request(EngineRequest(model, self._sampling, longest_prompt=0, concurrency=concurrency, options=options))
@@ -179,13 +180,13 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        if os.path.exists(RunFiles.of(self._result_file()).run):  # a list of servers may be too long for a file name
-            self._adopt_stored_defaults(self._result_file())
+        if os.path.exists(RunFiles.of(self.output).run):  # a list of servers may be too long for a file name
+            self._adopt_stored_defaults()
         self._engine = self._open_model(dry_run)
         try:
             self._is_open = True
             self.output = self._result_file()
-            if self._adopt_stored_defaults(self.output):  # only now do we know a server's model name
+            if self._adopt_stored_defaults():  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
@@ -211,8 +212,6 @@ class FromModel:
 
     def drop_oversized_problems(self, judging: Judging, *, dry_run: bool = False) -> Judging:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
-        if not self._is_open:
-            return judging
         chosen = replace(self._chosen, problems=judging.problems)
         fitting = fitting_problems(chosen, self._engine, self._listener, None if dry_run else self._cancel)
         if fitting is judging.problems:
@@ -236,15 +235,15 @@ class FromModel:
     def _result_file(self) -> Path:
         return result_file(self._spec.output, self._chosen.run_name(self._name))
 
-    def _adopt_stored_defaults(self, output: Path) -> bool:
+    def _adopt_stored_defaults(self) -> bool:
         """Keep the defaults with which the stored run was started. Returns whether the settings changed."""
         if self._spec.fresh:
             return False
         before, usual = self._sampling, self._spec.sampling_settings()
-        revision = self._spec.prompt_revision or stored_prompt_revision([output]) or usual.prompt_revision
+        revision = self._spec.prompt_revision or stored_prompt_revision([self.output]) or usual.prompt_revision
         self._sampling = replace(before, prompt_revision=revision)
         if self._chooses_gap_limit:  # the default depends on the problems, of which the stored run may have had others
-            self._sampling = replace(self._sampling, max_tokens=stored_gap_limit([output]) or usual.max_tokens)
+            self._sampling = replace(self._sampling, max_tokens=stored_gap_limit([self.output]) or usual.max_tokens)
         return self._sampling != before
 
     def _report_engine_and_prompts(self) -> None:
@@ -274,20 +273,13 @@ class FromModel:
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
-        return missing_download(self._model) if isinstance(self._model, ModelSource) else None
+        return missing_download(self._model)
 
-    def preview(self, *, can_open: bool) -> AbstractContextManager[None]:
-        """Like `open`, for a dry run. A plug-in's engine is not opened, because that may have side effects."""
-        if can_open and (not isinstance(self._model, ModelSource) or self._model.engine in ENGINES):
-            return self.open(dry_run=True)
-        self.output = self._result_file()
-        return contextlib.nullcontext()
+    def has_plugin_engine(self) -> bool:
+        return self._model is not _FUNCTION and self._model.engine not in ENGINES
 
     def check_without_generating(self, judging: Judging) -> None:
-        """Run the checks of `resumption` and `work`, or only those of `check` if the model is not open."""
-        if not self._is_open:
-            self.check(self.output)
-            return
+        """Run the checks of `resumption` and `work` on the open model."""
         self.resumption({**self.settings(), **judging.identity()}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
@@ -299,8 +291,7 @@ class FromModel:
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
         stored = self._kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
-        engine_name = self._model.engine if isinstance(self._model, ModelSource) else "function"
-        engine = engine_plan(self._engine) if self._is_open else EnginePlan(engine_name)
+        engine = engine_plan(self._engine) if self._is_open else EnginePlan(self._model.engine)
         workload = self.workload(problems)
         plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
         episodes = self._episode_plan(plan.samples - plan.generated)
@@ -340,10 +331,7 @@ class FromModel:
         """
         if self._spec.model_name:
             return self._spec.model_name
-        if not isinstance(self._model, ModelSource):
-            name = "function"
-        else:
-            name = self._engine.info.name if self._is_open else self._model.name
+        name = self._engine.info.name if self._is_open else self._model.name
         agent = self._solver.agent
         return name if agent is None or agent.program is None else f"{name} in {agent.program}"
 
@@ -351,12 +339,12 @@ class FromModel:
         # A function does its own sampling, so only a setting that --greedy implies is known.
         unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in self._spec.chosen_sampling())
         self._sampling = replace(self._sampling, left_to_server=unknown_settings)
-        return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
+        return FunctionEngine(function, self._sampling, self._spec.model_name or _FUNCTION.name)
 
     def _open_model(self, dry_run: bool) -> Engine | Sampler:
         spec, source, problems = self._spec, self._model, self._chosen.problems.problems
-        if not isinstance(source, ModelSource):
-            return self._open_function(source)
+        if callable(spec.model):
+            return self._open_function(spec.model)
 
         if spec.model_name:
             source = replace(source, name=spec.model_name)
@@ -576,7 +564,7 @@ class FromModel:
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
         return judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 
-    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterator[JudgedSample]:
         """The samples that the result counts: the stored ones, plus placeholders for problems that cannot be judged."""
         return with_unjudgeable(judged, self._chosen.problems.problems, self._spec.samples_each)
 
