@@ -86,6 +86,7 @@ class StoredProgress:
     session: int = 0
     verdicts: VerdictIndex = field(default_factory=VerdictIndex)
     endings: dict[SampleKey, Ending] = field(default_factory=dict)
+    kept_bytes: int = 0  # the size of ``x.samples.jsonl`` after a repair, and so the offset of the next verdict
 
     def add_ending(self, key: SampleKey, episode: Episode | None) -> None:
         """Record how a sample ended, if it is an episode."""
@@ -104,11 +105,18 @@ Progress = StoredProgress  # alias for the name in earlier releases
 
 def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     """Read the files of a run that this process has locked, and repair them if necessary."""
-    progress = StoredProgress()
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
-    judge_errors = SampleKeys()
-    kept_bytes = 0  # the offset that the next verdict has after the repair
+    progress = peek(files, on_verdict)
+    if files.samples.exists() and files.samples.stat().st_size > progress.kept_bytes:
+        _requeue(files, lambda key: key in progress.waiting)  # samples with a judge error are judged again
+        disk.atomic_write(files.samples, _valid_lines(files))
+    return progress
+
+
+def peek(files: RunFiles, on_verdict: OnVerdict = lambda *_: None) -> StoredProgress:
+    """The progress that `resume` would find. It only reads, so the run may be in progress."""
+    progress = StoredProgress()
     for raw, line in decode_lines(files.samples, JudgedLine.read):
         if line is None:
             continue
@@ -117,42 +125,19 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         progress.add_ending(key, line.episode)
         if line.outcome is Outcome.JUDGE_ERROR:
             if line.error is None:  # otherwise the server returned no text, and the sample is generated again
-                judge_errors.add(key)
+                progress.waiting.add(key)
         elif progress.judged.add_new(key):
-            progress.verdicts.add(line.program, line.outcome, kept_bytes, line.judge_revision)
+            progress.verdicts.add(line.program, line.outcome, progress.kept_bytes, line.judge_revision)
             on_verdict(key, line.outcome, line.wall_s)
-            kept_bytes += len(raw)
+            progress.kept_bytes += len(raw)
 
     for generated in intact_lines(files.generated, decode_generated):
         progress.advance_session(generated.times)
         progress.add_ending(generated.sample.key, generated.sample.episode)
-        if generated.sample.key not in progress.judged and generated.sample.error is None:
+        if generated.sample.error is None:
             progress.waiting.add(generated.sample.key)
-    if unjudged := judge_errors - progress.judged:  # these are judged again
-        _requeue(files, unjudged - progress.waiting)
-        progress.waiting |= unjudged
-
-    if files.samples.exists() and files.samples.stat().st_size > kept_bytes:
-        disk.atomic_write(files.samples, _valid_lines(files))
+    progress.waiting = SampleKeys(progress.waiting - progress.judged)
     return progress
-
-
-def peek(files: RunFiles) -> StoredProgress:
-    """The judged and the waiting samples that `resume` would find. It only reads, so the run may be in progress."""
-    progress = StoredProgress()
-    for line in intact_lines(files.samples, JudgedLine.read):
-        if line.outcome is not Outcome.JUDGE_ERROR:
-            progress.judged.add((line.problem_id, line.index))
-        elif line.error is None:  # the judge failed, and not the model's server, so there is a text
-            progress.waiting.add((line.problem_id, line.index))
-    progress.waiting = SampleKeys((progress.waiting | _generated_keys(files)) - progress.judged)
-    return progress
-
-
-def _generated_keys(files: RunFiles) -> SampleKeys:
-    """The samples that have a text, and not a server's error, in ``x.generated.jsonl``."""
-    lines = intact_lines(files.generated, decode_generated)
-    return SampleKeys(line.sample.key for line in lines if line.sample.error is None)
 
 
 def requeue_judged(files: RunFiles) -> None:
@@ -161,8 +146,7 @@ def requeue_judged(files: RunFiles) -> None:
     If a file cannot be written, the judged samples keep their verdicts.
     """
     disk.repair_tail(files.generated, decode_generated)  # before texts are appended to it
-    judged = SampleKeys(line.sample.key for line in intact_lines(files.samples, decode_judged))
-    _requeue(files, judged - _generated_keys(files))
+    _requeue(files, lambda key: True)
     disk.back_up(files, [files.samples])
 
 
@@ -178,13 +162,13 @@ def rename_waiting(files: RunFiles, renamed: Mapping[str, str]) -> None:
         disk.atomic_write(files.generated, lines())
 
 
-def _requeue(files: RunFiles, keys: Iterable[SampleKey]) -> None:
-    """Copy the texts of these samples from the judged samples back to the generated ones."""
-    remaining = SampleKeys(keys)
+def _requeue(files: RunFiles, is_selected: Callable[[SampleKey], bool]) -> None:
+    """Copy the texts of the selected judged samples back to the generated ones, if they are missing."""
+    lines = intact_lines(files.generated, decode_generated)
+    queued = SampleKeys(line.sample.key for line in lines if line.sample.error is None)
     with closing(disk.Appender(files.generated)) as generated:
         for judged in intact_lines(files.samples, decode_judged):
-            if judged.sample.key in remaining:
-                remaining.discard(judged.sample.key)
+            if is_selected(judged.sample.key) and queued.add_new(judged.sample.key):
                 # The session number is kept, so that it is not reused.
                 times = replace(judged.times, judging_started_at=None, judged_at=None)
                 generated.append(encode_generated(GeneratedSample(judged.sample, times)))
