@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, TypeVar
 
@@ -15,7 +16,7 @@ import msgspec
 
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import JudgedSample, decode_as, decode_generated, decode_judged
-from halo_forge.store.steps import decode_step
+from halo_forge.store.steps import StepLine, decode_step
 from halo_forge.types import Sample, SampleKey
 from halo_forge.types.episode import EpisodeProgress, Step
 
@@ -44,8 +45,8 @@ class Tail:
         except FileNotFoundError:
             return True
 
-    def new_lines(self) -> Iterator[tuple[int, bytes]]:
-        """The lines that were not yet read, each with its offset; none if the file `was_replaced`."""
+    def new_lines(self, decode: Callable[[bytes], T]) -> Iterator[tuple[int, T]]:
+        """The intact lines that were not yet read, decoded, each with its offset; none if the file `was_replaced`."""
         try:
             file = self._path.open("rb", _BUFFER_BYTES)
         except FileNotFoundError:
@@ -61,7 +62,11 @@ class Tail:
                 start = self._offset
                 self._offset += len(raw)
                 self._last_bytes = raw[-_COMPARED_BYTES:]
-                yield start, raw
+                try:
+                    line = decode(raw)
+                except ValueError:
+                    continue
+                yield start, line
 
     def _is_same_file(self, file: BinaryIO) -> bool:
         if os.fstat(file.fileno()).st_ino != self._inode:
@@ -125,11 +130,7 @@ class StoreFollower:
 
     def read_new(self) -> Iterator[JudgedSample]:
         """Yield the samples that were judged since the last call, and then update `waiting` and `playing`."""
-        for offset, raw in self._samples.new_lines():
-            try:
-                judged = decode_judged(raw)
-            except ValueError:
-                continue
+        for offset, judged in self._samples.new_lines(decode_judged):
             key = judged.sample.key
             if key not in self.judged and self._covers(key):
                 self.judged[key] = offset
@@ -144,36 +145,32 @@ class StoreFollower:
             self._generated = Tail(self._files.generated)
             self.waiting.clear()
             self._forget_steps()  # re-read the steps, since those of waiting samples were skipped
-        for key, offset, _ in self._of_unanswered(self._generated):
-            self.waiting[key] = offset
-            self._episodes.pop(key, None)
+        for offset, line in self._generated.new_lines(partial(decode_as, _KeyFields)):
+            key = line.problem_id, line.index
+            if line.error is None and self._lacks_answer(key):  # a server's error is no answer
+                self.waiting[key] = offset
+                self._episodes.pop(key, None)
 
     def _read_steps(self) -> None:
         if self._steps.was_replaced():
             self._forget_steps()
-        for key, offset, raw in self._of_unanswered(self._steps):
-            self._add_step(key, offset, raw)
+        for offset, line in self._steps.new_lines(self._decode_running_step):
+            if line is not None:
+                self._add_step(offset, line)
 
     def _forget_steps(self) -> None:
         self._steps = Tail(self._files.steps)
         self._episodes.clear()
 
-    def _of_unanswered(self, tail: Tail) -> Iterator[tuple[SampleKey, int, bytes]]:
-        """The new lines of samples that had no answer so far. Damaged lines and a server's errors are skipped."""
-        for offset, raw in tail.new_lines():
-            try:
-                line = decode_as(_KeyFields, raw)
-            except ValueError:
-                continue
-            key = line.problem_id, line.index
-            if line.error is None and key not in self.judged and key not in self.waiting and self._covers(key):
-                yield key, offset, raw
+    def _lacks_answer(self, key: SampleKey) -> bool:
+        return key not in self.judged and key not in self.waiting and self._covers(key)
 
-    def _add_step(self, key: SampleKey, offset: int, raw: bytes) -> None:
-        try:
-            line = decode_step(raw)
-        except ValueError:
-            return
+    def _decode_running_step(self, raw: bytes) -> StepLine | None:
+        line = decode_as(_KeyFields, raw)
+        return decode_step(raw) if self._lacks_answer((line.problem_id, line.index)) else None
+
+    def _add_step(self, offset: int, line: StepLine) -> None:
+        key = line.problem_id, line.index
         earlier = self._episodes.get(key, [])[: line.number]  # a known step is replaced, and those after it are dropped
         if len(earlier) == line.number:  # otherwise a damaged line left a hole, so later steps are unusable
             _, tokens, command = earlier[-1] if earlier else (0, 0, None)

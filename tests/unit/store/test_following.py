@@ -45,15 +45,15 @@ def add_steps(files: RunFiles, *steps: tuple[int, int, Step]) -> None:
 def test_a_tail_gives_each_complete_line_once(tmp_path: Path) -> None:
     path = tmp_path / "lines"
     tail = Tail(path)
-    assert (list(tail.new_lines()), tail.was_replaced()) == ([], False)
+    assert (list(tail.new_lines(bytes)), tail.was_replaced()) == ([], False)
     append(path, b"a\n", b"bb\n", b"c")
-    assert list(tail.new_lines()) == [(0, b"a\n"), (2, b"bb\n")]
+    assert list(tail.new_lines(bytes)) == [(0, b"a\n"), (2, b"bb\n")]
     append(path, b"c\n")
-    assert (list(tail.new_lines()), tail.was_replaced()) == ([(5, b"cc\n")], False)
+    assert (list(tail.new_lines(bytes)), tail.was_replaced()) == ([(5, b"cc\n")], False)
 
     content = path.read_bytes()
     path.write_bytes(b"a\nbb\ndd\ne\n")  # the same inode
-    assert (tail.was_replaced(), list(tail.new_lines())) == (True, [])
+    assert (tail.was_replaced(), list(tail.new_lines(bytes))) == (True, [])
     atomic_write(path, [content])  # the same content
     assert tail.was_replaced()
     path.unlink()

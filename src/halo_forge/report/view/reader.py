@@ -134,11 +134,7 @@ class RunReader:
     def _read_problems(self) -> None:
         self._problems = {}
         self._problem_offsets = {}
-        for offset, raw in Tail(self._files.problems).new_lines():
-            try:
-                stored = _decode_problem(raw)
-            except ValueError:
-                continue
+        for offset, stored in Tail(self._files.problems).new_lines(_decode_problem):
             preview = replace(stored, prompt=stored.prompt[:READ_CHARS])
             self._problems[stored.id] = replace(preview, tests=None, cases=(), original=None, reference=None)
             self._problem_offsets[stored.id] = offset
