@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Annotated, Any, Self, TypeVar
 
 import msgspec
-from pydantic_core import from_json
 
 from halo_forge.errors import SampleFileError
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
@@ -300,11 +299,8 @@ def decode_as(kind: type[T], raw: bytes) -> T:
 
 
 def parse_json(raw: bytes) -> Any:
-    """Parse JSON like `json.loads`, but several times as fast. Raises `ValueError` for invalid JSON."""
+    """Parse JSON in UTF-8, with or without a byte order mark. Raises `ValueError` for invalid JSON."""
     try:
-        return from_json(raw, allow_inf_nan=False)
-    except ValueError:  # also raised for lone surrogates, NaN, very deep nesting and a byte order mark
-        try:
-            return json.loads(raw.decode("utf-8-sig"))
-        except RecursionError as error:
-            raise ValueError("nested too deeply") from error
+        return json.loads(raw.decode("utf-8-sig"))
+    except RecursionError as error:
+        raise ValueError("nested too deeply") from error
