@@ -14,6 +14,7 @@ import os
 import re
 import shlex
 import sys
+import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
@@ -123,6 +124,12 @@ class Shortage(JudgeError):
 
 class Cancelled(HaloForgeError):
     """The run was stopped on request. Finished work is kept."""
+
+
+def stop_if_cancelled(cancel: threading.Event | None) -> None:
+    """Raise `Cancelled` if the event is set."""
+    if cancel is not None and cancel.is_set():
+        raise Cancelled("stopped")
 
 
 _OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")

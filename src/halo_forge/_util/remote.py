@@ -26,7 +26,7 @@ from weakref import WeakValueDictionary
 
 from halo_forge import errors
 from halo_forge._util.child import Child, after_fork, python_module
-from halo_forge.errors import Cancelled, HaloForgeError, HostLost, JudgeError, first_line
+from halo_forge.errors import HaloForgeError, HostLost, JudgeError, first_line, stop_if_cancelled
 
 _POLL_S = 0.1  # how soon a caller notices that it was cancelled
 _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own children
@@ -163,8 +163,7 @@ class RemoteObject(ChildConnection):
         """
         future = self.submit(method, *arguments)
         while cancel is not None and not wait([future], _POLL_S).done:
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
         return future.result()
 
     def submit(self, method: str, *arguments: object, in_order_with: int | None = None) -> Future[Any]:

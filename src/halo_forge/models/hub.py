@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
-from halo_forge.errors import Cancelled, ModelError
+from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 
 _FILE_PATTERNS = ["*.json", "*.jinja", "*.txt", "*.model", "*.safetensors"]
@@ -194,8 +194,7 @@ def progress_bar(progress: Callable[[int], None], cancel: threading.Event | None
             self.done: float = earlier_bytes + (settings.get("initial") or 0)
 
         def update(self, n: float | None = 1) -> None:
-            if cancel is not None and cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             self.done += n or 0
             progress(int(self.done))
 

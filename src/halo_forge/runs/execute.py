@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 
-from halo_forge.errors import Cancelled, PhaseFailed, pluralise
+from halo_forge.errors import Cancelled, PhaseFailed, pluralise, stop_if_cancelled
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -67,8 +67,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             outputs = Outputs.declared(spec, source.output, judging.problems.problems)
             settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
             resumption = source.resumption(settings, judging.problems)
-            if cancel.is_set():  # an engine ignores it so far, and --fresh must not set a run aside after Ctrl-C
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)  # an engine ignores it so far, and --fresh must not set a run aside after Ctrl-C
 
         counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
         with resumption.open(counts.resumed, listener) as store:

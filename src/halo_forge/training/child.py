@@ -9,7 +9,7 @@ from contextlib import closing
 
 from halo_forge._util.child import Child, python_module
 from halo_forge._util.hangs import HangWatch
-from halo_forge.errors import Cancelled, ChildHung
+from halo_forge.errors import ChildHung, stop_if_cancelled
 from halo_forge.models.base import limit_openmp_spinning
 
 _POLL_S = 0.2
@@ -33,8 +33,7 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
         for line in lines:
             on_line(line)
         status = child.process.wait()
-    if cancel.is_set():
-        raise Cancelled("stopped")
+    stop_if_cancelled(cancel)
     if watch.reason is not None:
         raise ChildHung(watch.reason)
     return status

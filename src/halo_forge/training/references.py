@@ -7,7 +7,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 from halo_forge.answers.extract import extract_program
-from halo_forge.errors import Cancelled, pluralise
+from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet
@@ -55,8 +55,7 @@ def passing_references(
     with open_judging(problems, settings, ignore, cancel) as judging:
 
         def check(problem: Problem) -> TrainingCandidate | str:
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             if problem.fault is not None:
                 return "not judged"
             if (answer := as_answer(problem, tokenizer)) is None:

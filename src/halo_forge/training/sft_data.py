@@ -21,7 +21,15 @@ from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge._util.tables import without_null
-from halo_forge.errors import Cancelled, ProblemFileError, SampleFileError, UserError, first_line, pluralise, quote
+from halo_forge.errors import (
+    ProblemFileError,
+    SampleFileError,
+    UserError,
+    first_line,
+    pluralise,
+    quote,
+    stop_if_cancelled,
+)
 from halo_forge.models.base import is_hub_id
 from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -212,8 +220,7 @@ class _Reader:
         unusable: list[UserError] = []
         good_rows = bad_rows = 0
         for record in records:
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             row = Row(record.data, self.columns)
             absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
             try:

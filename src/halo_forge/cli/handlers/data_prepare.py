@@ -15,7 +15,7 @@ from halo_forge.cli.commands.tools import PrepareOptions
 from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
-from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
+from halo_forge.errors import JudgeError, ToolchainError, pluralise, stop_if_cancelled
 from halo_forge.report.activities import activity_lines
 from halo_forge.report.progress import Display
 from halo_forge.runs.dependencies import mark_unjudgeable
@@ -100,8 +100,7 @@ def _install_dependencies(
         of_language = [problem for problem in problems if problem.language is language]
         for dependency in local_judge.tasks.dependencies(of_language):
             yield _prepare_dependency(dependency, cancel, fresh=fresh)
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
 
 
 def _prepare_dependency(dependency: Dependency, cancel: threading.Event, *, fresh: bool) -> bool:
@@ -109,8 +108,7 @@ def _prepare_dependency(dependency: Dependency, cancel: threading.Event, *, fres
 
     def on_wait() -> None:
         note_once(f"{dependency.name}: waiting for another halo-forge process, which is preparing it")
-        if cancel.is_set():
-            raise Cancelled("stopped")
+        stop_if_cancelled(cancel)
 
     started = time.monotonic()
     with err().status(f"preparing {dependency.name}"):

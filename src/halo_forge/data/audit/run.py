@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
-from halo_forge.errors import Cancelled
+from halo_forge.errors import stop_if_cancelled
 from halo_forge.runs.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
@@ -105,8 +105,7 @@ def audit_set(
         pending = [problem for problem in problems if problem.id not in audits_by_id]
         for future in as_completed([pool.submit(auditor.audit, problem) for problem in pending]):
             audit = future.result()
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             audit.key = keys[audit.id]
             audit.ids_extension = None if files is None else files.ids.suffix
             audits_by_id[audit.id] = audit

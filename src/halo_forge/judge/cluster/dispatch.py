@@ -21,7 +21,15 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
-from halo_forge.errors import Cancelled, ClusterLost, HaloForgeError, JudgeError, ToolchainError, first_line
+from halo_forge.errors import (
+    Cancelled,
+    ClusterLost,
+    HaloForgeError,
+    JudgeError,
+    ToolchainError,
+    first_line,
+    stop_if_cancelled,
+)
 from halo_forge.types import JSONObject, Language, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.registry import judges_by_program
@@ -152,8 +160,7 @@ class ClusterVerifier:
             with self._changed:
                 while self._starting and not (self._ready or self._cancel.is_set()):
                     self._changed.wait(_POLL_S)
-            if self._cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(self._cancel)
             if not self._ready and not self._saw_busy_cpus:  # busy CPUs may become free, so then we try again
                 raise ToolchainError("no machine of the cluster can judge; the lines above say why")
         with self._changed:

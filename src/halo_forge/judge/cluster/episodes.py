@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, cast
 
-from halo_forge.errors import Cancelled, HostLost, JudgeError, ToolchainError, first_line
+from halo_forge.errors import HostLost, JudgeError, ToolchainError, first_line, stop_if_cancelled
 from halo_forge.judge.cluster.dispatch import ClusterVerifier, JudgeLost
 from halo_forge.judge.cluster.ray_process import RayJudgeProxy
 from halo_forge.judge.hosts.placing import HostHandle
@@ -47,8 +47,7 @@ class NodeHosts:
         """Assign an episode to the least busy judge until the context ends. Wait if no judge is available."""
         with self._changed:
             while (judge := self._choose_judge()) is None:
-                if self._cancel.is_set():
-                    raise Cancelled("stopped")
+                stop_if_cancelled(self._cancel)
                 self._changed.wait(_POLL_S)
             self._open_episodes[judge] += 1
         try:

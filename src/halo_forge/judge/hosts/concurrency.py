@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from halo_forge.errors import Cancelled
+from halo_forge.errors import stop_if_cancelled
 
 _POLL_S = 0.1
 _MIN_HOLD_S = 0.25  # younger commands are not polled for idleness; most have finished by then
@@ -40,8 +40,7 @@ class CommandSlots:
     def take(self, cancel: threading.Event, is_idle: Callable[[], bool] | None = None) -> Iterator[None]:
         """Hold a slot until the context ends or `is_idle()` is true. `cancel` ends the wait with `Cancelled`."""
         while not self._free_slots.acquire(timeout=_POLL_S):
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             self._reclaim_idle_slots()
         holder = _SlotHolder(is_idle)
         with self._lock:

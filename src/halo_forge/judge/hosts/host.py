@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 
-from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.errors import JudgeError, stop_if_cancelled
 from halo_forge.sandbox.base import ThreadCancel
 from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
 from halo_forge.tasks.opening import open_judge
@@ -98,8 +98,7 @@ class Host:
             event = episode.cancel_events.setdefault(number, threading.Event())
             if episode.is_closing:
                 raise JudgeError("the episode is closed")
-            if event.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(event)
             previous_event = self._cancel.use(event)
             try:
                 yield episode

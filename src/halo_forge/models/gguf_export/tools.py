@@ -13,7 +13,7 @@ from importlib.metadata import version
 from pathlib import Path
 
 from halo_forge._util.child import run_child
-from halo_forge.errors import Cancelled, ModelError, did_you_mean, last_line, pip_install
+from halo_forge.errors import ModelError, did_you_mean, last_line, pip_install, stop_if_cancelled
 
 QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
 NO_PREDICTION_LAYERS = "--no-mtp"  # the converter's option to omit the layers for multi-token prediction
@@ -97,13 +97,8 @@ class LlamaCppTools:
 
     def _run(self, command: Sequence[str]) -> tuple[int, bytes]:
         """A program's exit status and all its output."""
-
-        def check_cancel() -> None:
-            if self.cancel.is_set():
-                raise Cancelled("stopped")
-
         try:
-            process = run_child(command, check_cancel)
+            process = run_child(command, lambda: stop_if_cancelled(self.cancel))
         except OSError as error:
             raise ModelError(f"{command[0]} does not start: {error.strerror}; install llama.cpp again") from error
         return process.returncode, process.stdout + process.stderr

@@ -29,7 +29,7 @@ from typing import Any
 
 import torch
 
-from halo_forge.errors import Cancelled, EngineError, EngineUnfit, TemplateRefused
+from halo_forge.errors import Cancelled, EngineError, EngineUnfit, TemplateRefused, stop_if_cancelled
 from halo_forge.models.base import OFF_VALUES, Capabilities, Placement, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -154,8 +154,7 @@ class VllmEngine:
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(process.close, timeout_s=0.0)
             while (message := process.receive(POLL_S)) is None:
-                if cancel.is_set():
-                    raise Cancelled("stopped")
+                stop_if_cancelled(cancel)
             if "failed" not in message:
                 on_failure.pop_all()
                 self.context = message["ready"]

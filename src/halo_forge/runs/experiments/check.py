@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import Cancelled
+from halo_forge.errors import stop_if_cancelled
 from halo_forge.models.registry import find_model
 from halo_forge.runs.child import call_in_child
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
@@ -87,8 +87,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 judging = stack.enter_context(context)
             by_model = precisions.setdefault(chosen.problems.hash, [])
             for title in titles:
-                if cancel.is_set():
-                    raise Cancelled("stopped")
+                stop_if_cancelled(cancel)
                 spec = specs[title]
                 output = Path(str(spec.output))
                 with within(title):

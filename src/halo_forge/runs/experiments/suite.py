@@ -16,7 +16,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
-from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed, pluralise
+from halo_forge.errors import (
+    Cancelled,
+    EngineError,
+    HaloForgeError,
+    ResultFileError,
+    SuiteFailed,
+    pluralise,
+    stop_if_cancelled,
+)
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results import load_results
@@ -158,8 +166,7 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
         if not isinstance(event, Finished):  # the suite's table shows the result later
             listener(event)
 
-    if cancel.is_set():
-        raise Cancelled("stopped")
+    stop_if_cancelled(cancel)
     if callable(spec.model):
         spec = spec.model_copy(update={"model": _with_engine_errors(spec.model)})
     try:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
-from halo_forge.errors import Cancelled, JudgeError, UserError, closest, pluralise, quote
+from halo_forge.errors import JudgeError, UserError, closest, pluralise, quote, stop_if_cancelled
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.dependencies.store import DependencyError
@@ -133,8 +133,7 @@ class InstanceVerifier:
 
     def tick(self) -> None:
         """Raise `Cancelled` if the judge was cancelled. Slow work outside the sandbox calls it."""
-        if self._context.cancel is not None and self._context.cancel.is_set():
-            raise Cancelled("stopped")
+        stop_if_cancelled(self._context.cancel)
 
     def activities(self) -> list[str]:
         """The running slow operations, each with its elapsed time, because a build prints nothing for minutes."""

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from halo_forge.errors import Cancelled, UserError, pluralise
+from halo_forge.errors import UserError, pluralise, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.runs.inputs import read_ids
@@ -34,8 +34,7 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
 
     def counted(all_rows: Iterable[Row]) -> Iterator[bytes]:
         for row in all_rows:
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             if (line := row.line()) is None:
                 dropped["not valid Unicode"] += len(row.kinds)
                 continue

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Self
 
 from halo_forge.answers.extract.turn import without_special_tokens
-from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
+from halo_forge.errors import ResultFileError, StoreError, quote_path, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import Dropped
@@ -116,8 +116,7 @@ class SampleIndex:
         first_tries = (first for first in read_samples_file(files.samples) if first.sample.problem_id not in left_out)
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
-            if cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             sample = replace(judged.sample, token_ids=None)
             if not (sample.problem_id in problems if is_cycle else scope.has(sample.key)):
                 self._dropped["stored, but not counted in its result"] += 1

@@ -26,7 +26,7 @@ from halo_forge.data.from_repo.commits.trees import TreeReader
 from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
-from halo_forge.errors import Cancelled, UserError, pluralise
+from halo_forge.errors import UserError, pluralise, stop_if_cancelled
 from halo_forge.models.registry import find_model
 from halo_forge.problems.projects.objects import OBJECTS, Objects
 from halo_forge.store.files import store_errors
@@ -193,8 +193,7 @@ class TaskSetBuilder:
         try:
             while True:
                 while self.waiting and len(running) < min(2 * spec.worker_count, limit - len(folder.problems)):
-                    if cancel.is_set():
-                        raise Cancelled("stopped")
+                    stop_if_cancelled(cancel)
                     draft = self._draft(self.waiting.popleft())
                     if isinstance(draft, LeftOut):
                         folder.add(draft)

@@ -11,7 +11,7 @@ from typing import cast
 from halo_forge.data.from_repo.commits.change import Change, Edit
 from halo_forge.data.from_repo.commits.quoting import QuoteFinder
 from halo_forge.data.from_repo.screening import LeftOut, Reason
-from halo_forge.errors import Cancelled, ModelError, quote
+from halo_forge.errors import ModelError, quote, stop_if_cancelled
 from halo_forge.models.base import Engine, SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request, encodable
 from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
@@ -86,8 +86,7 @@ class Describer:
     def _ask(self, name: str, messages: Sequence[Message]) -> Reply:
         with self._lock:
             replies = list(self._engine.reply([Request(Prompt(name, tuple(messages)))], self._cancel))
-        if self._cancel.is_set():
-            raise Cancelled("stopped")
+        stop_if_cancelled(self._cancel)
         if replies[0].finish_reason in (FinishReason.ERROR, FinishReason.REFUSED):
             reason = replies[0].error or replies[0].refusal
             raise ModelError(f"{self.name} gave no description of {name}: {reason}; run the same command to resume")

@@ -13,7 +13,7 @@ from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
 from halo_forge.data.from_repo.commits.suites import CommandSet, Suites
 from halo_forge.data.from_repo.files import import_roots
 from halo_forge.data.from_repo.request import SetRequest
-from halo_forge.errors import Cancelled, ToolchainError, UserError
+from halo_forge.errors import ToolchainError, UserError, stop_if_cancelled
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.environment import speedups_enabled
@@ -96,16 +96,11 @@ class ProjectFactory:
 
     def prepare(self, problem: Problem) -> None:
         """Check the toolchain of a problem's language, and compile its dependencies unless they are cached."""
-
-        def stop_if_cancelled() -> None:
-            if self.judge.context.cancel is not None and self.judge.context.cancel.is_set():
-                raise Cancelled("stopped")
-
         try:
             self.judge.prepare_once(problem.language)
         except ToolchainError as error:
             raise ToolchainError(str(error).partition(" or choose")[0]) from None  # there is no --verifier here
         for dependency in self.verifier.dependencies(problem):
-            state = dependency.prepare(on_wait=stop_if_cancelled)
+            state = dependency.prepare(on_wait=lambda: stop_if_cancelled(self.judge.context.cancel))
             if state.version is None:
                 raise UserError(f"the dependencies of {self.request.typed} could not be compiled: {state.remark}")
