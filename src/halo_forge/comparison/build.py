@@ -25,6 +25,7 @@ from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.results.stages import is_greedy
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate
 
@@ -76,44 +77,43 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
     The gate has intervals of its own. The pairs' intervals are left unchanged, so they do not depend on the gate.
     """
     results = {row.result.name: row.result for row in comparison.rows}
-    ids = common_problems(list(results.values()))
     pairs = [pair for pair in comparison.pairs if pair.b == comparison.baseline]
-    candidates = []
-    for pair in pairs:
-        if pair.why_not is not None:
-            candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
-            continue
-        a, b = results[pair.a], results[pair.b]
-        gaps = list(map(fmean, _grouped_gaps(a, b, ids, comparison.k)))
-        samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
-        candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
+    candidates = (_gate_result(pair, results, comparison.k, rule, ALPHA / len(pairs) / tests) for pair in pairs)
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
 
-def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alpha: float) -> Candidate:
+def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, alpha: float) -> Candidate:
     """Apply `rule` to one model at the level `alpha`. If that stays undecided, say what data would decide."""
     from halo_forge.comparison import margin  # imports numpy, which most commands do without
 
+    if (overall := pair.difference) is None:
+        return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
+    a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
+    gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
+
     is_significant = pair.p_value is not None and pair.p_value <= alpha
-    if pair.look_alpha is not None:  # the p-value is already corrected for the interim analyses
-        alpha *= pair.look_alpha / ALPHA
+    alpha *= (pair.look_alpha or ALPHA) / ALPHA  # the p-value is already corrected for the interim analyses
     low, high = margin.margin_interval(gaps, alpha)
-    if pair.difference is not None:  # groups of different sizes give the observations a different mean
-        low, high = min(low, pair.difference), max(high, pair.difference)
+    low, high = min(low, overall), max(high, overall)  # groups of different sizes give the observations another mean
     # The paired test decides the sign of the difference, so that the gate never contradicts that test.
     if pair.direction is Direction.NOT_DISTINGUISHABLE:
         low, high = margin.with_sign(0, low, high)
     elif is_significant:
         low, high = margin.with_sign(1 if pair.direction is Direction.BETTER else -1, low, high)
-    candidate = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
+    candidate = Candidate(pair.a, rule.outcome(low, high), overall, low, high)
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
-    candidate = replace(candidate, more_problems=margin.more_problems(gaps, pair.problems or 0, rule.is_settled, alpha))
+
+    def settles(low: float, high: float) -> bool:  # with more data too, the interval has to include the difference
+        return rule.is_settled(min(low, overall), max(high, overall))
+
+    candidate = replace(candidate, more_problems=margin.more_problems(gaps, len(ids), settles, alpha))
     if pair.rerun_se is None:
-        return candidate
+        return replace(candidate, samples_may_decide=not (is_greedy(a) and is_greedy(b)))
+    samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
     return replace(
         candidate,
-        samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
+        samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha),
         samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
     )
 

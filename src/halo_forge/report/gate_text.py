@@ -45,9 +45,11 @@ def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: 
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return text
     if candidate.more_problems is None:
-        measured = "The difference" if pair.groups == pair.problems else "The mean of the groups' differences"
+        reason = "The difference is right at the limit"
+        if pair.groups != pair.problems:
+            reason = "The limit is at or between the difference and the mean of the groups' differences"
         return (
-            f"{text} {measured} is right at the limit, so more data may not decide either; "
+            f"{text} {reason}, so more data may not decide either; "
             f"about {3 * (pair.problems or 0)} more problems would halve the interval."  # 4 times as many in all
         )
     problems = f"About {pluralise(rounded_up(candidate.more_problems), 'more problem')} would probably decide it"

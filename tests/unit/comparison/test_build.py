@@ -291,6 +291,22 @@ def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() ->
     assert (candidate.samples_needed, candidate.samples_may_decide) == (needed, True)
 
 
+@pytest.mark.parametrize(("temperatures", "may_decide"), [((0.0, 0.0), False), ((0.0, 0.7), True)])
+def test_more_samples_cannot_decide_between_greedy_results(temperatures: tuple[float, float], may_decide: bool) -> None:
+    a, b = (RUN | {"sampling": {"temperature": temperature}} for temperature in temperatures)
+    gate = side_by_side([solving("a", range(20), run=a), solving("b", range(5, 25), run=b)], rule=NO_WORSE).gate
+    assert gate is not None
+    assert (gate.outcome, gate.candidates[0].samples_may_decide) == (GateOutcome.UNDECIDED, may_decide)
+
+
+def test_more_problems_are_not_advised_if_large_groups_keep_the_difference_beyond_the_margin() -> None:
+    groups = ["large"] * 20 + [f"small {number}" for number in range(80)]
+    a, b = (with_fields(solving(name, range(first, 100), 100), group=groups) for name, first in (("a", 0), ("b", 20)))
+    gate = side_by_side([a, b], rule=NO_WORSE).gate
+    assert gate is not None
+    assert (gate.outcome, gate.candidates[0].more_problems) == (GateOutcome.UNDECIDED, None)
+
+
 def test_a_try_without_a_verdict_does_not_shrink_the_error_of_a_rerun() -> None:
     second_tries = [{2: {"n": 2, "c": 1}}] * 2  # three samples of each problem need that try
     results = [with_fields(result(name, [(4, 1)] * 2, RUN | {"tries": 2}), tries=second_tries) for name in "ab"]

@@ -131,7 +131,7 @@ def test_with_groups_it_is_their_mean_that_lies_at_the_limit() -> None:
     new = changed(new, problems={name: count.model_dump() | {"group": group} for (name, count), group in groups})
     ((_, sentence),) = gate_lines(compare([base, new], require="better"))
     assert "+33.3 pts" in sentence
-    assert "The mean of the groups' differences is right at the limit" in sentence
+    assert "The limit is at or between the difference and the mean of the groups' differences" in sentence
 
 
 def at_the_margin(rng: np.random.Generator, problems: int, rate: float, kind: str) -> tuple[np.ndarray, np.ndarray]:
