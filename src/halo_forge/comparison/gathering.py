@@ -54,20 +54,21 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
     """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
     # The results of `decide` repeat the runs of stages, or a part of them.
     others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
-    by_benchmark: dict[object, list[Result]] = {}
-    for result in results:
-        benchmark = str(result.setting("problems", "name")), frozenset(result.problems or ())
-        by_benchmark.setdefault(benchmark, []).append(result)
     added: dict[str, Result] = {}
-    for on_one_benchmark in by_benchmark.values():
-        added |= _comparable_stages(on_one_benchmark, others)
+    while results and others:
+        alike = [result for result in results if _are_alike(results[0], result)]
+        added |= _comparable_stages(alike, others)
+        results = [result for result in results[1:] if result not in alike]
     return added
 
 
-def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> dict[str, Result]:
+def _are_alike(a: Result, b: Result) -> bool:
     # `benchmark full` keeps a greedy test of the same stages in a subfolder.
-    alike = {file: other for file, other in others.items() if is_greedy(other) == is_greedy(results[0])}
-    comparable = {file: other for file, other in alike.items() if not obstacles([results[0], other])}
+    return is_greedy(a) == is_greedy(b) and not obstacles([a, b])
+
+
+def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> dict[str, Result]:
+    comparable = {file: other for file, other in others.items() if _are_alike(results[0], other)}
     candidates = [*results, *comparable.values()]
     numbers = stage_numbers(candidates)
     if all(number is None for number in numbers[: len(results)]):
@@ -89,13 +90,12 @@ def _with_comparable(single_result: Result, subfolder_files: Sequence[str], note
     added = {file: other for file, other in _readable(subfolder_files).items() if not obstacles([single_result, other])}
     others = _show_files([file for file in subfolder_files if file not in added])
     if not added:
-        note = f" (not comparable with it, in the folders below: {others})" if others else ""
+        note = f" (unreadable or not comparable with it, in the folders below: {others})" if others else ""
         raise ResultFileError(f"only {path} to compare{note}; name two result files or more, or a folder of them")
-    notes.append(
-        f"only {path} was named, so it is compared with the results in the folders below: {_show_files([*added])}"
-    )
+    listed = _show_files([*added])
+    notes.append(f"only {path} was named, so it is compared with the results in the folders below: {listed}")
     if others:
-        notes.append(f"left out, because they are not comparable with {path}: {others}")
+        notes.append(f"left out, as unreadable or not comparable with {path}: {others}")
     return with_unique_names([single_result, *added.values()])
 
 

@@ -50,9 +50,10 @@ def refusal(function: Any, *arguments: Any, **options: Any) -> str:
 def test_a_single_result_is_compared_with_the_comparable_ones_below_it() -> None:
     write("r/base", "r/runs/tuned")
     write("r/runs/other", counts=COUNTS * 2)
+    Path("r/runs/cut.json").write_text(Path("r/base.json").read_text()[:100])
     notes = [
         "only r/base.json was named, so it is compared with the results in the folders below: r/runs/tuned.json",
-        "left out, because they are not comparable with r/base.json: r/runs/other.json",
+        "left out, as unreadable or not comparable with r/base.json: r/runs/cut.json, r/runs/other.json",
     ]
     assert gathered(["r/base.json"]) == (["base", "tuned"], notes)
     assert list(compare(["r/base.json"]).remarks) == notes
@@ -63,7 +64,7 @@ def test_a_single_result_without_a_comparable_one_is_refused() -> None:
     assert refusal(gather, []) == f"no result to compare; {advice}"
     assert refusal(gather, write("r/base")) == f"only r/base.json to compare; {advice}"
     write("r/runs/other", counts=COUNTS * 2)
-    below = "(not comparable with it, in the folders below: r/runs/other.json)"
+    below = "(unreadable or not comparable with it, in the folders below: r/runs/other.json)"
     assert refusal(gather, ["r/base.json"]) == f"only r/base.json to compare {below}; {advice}"
 
 
@@ -91,6 +92,13 @@ def test_a_pattern_gets_the_stages_on_each_of_two_sets_with_one_name() -> None:
             write_result(Path(f"{file}.json"), counts, problems=problems, **{"run.model.source": model})
     _, notes = gathered(as_pattern(["r/sft-x.json", "r/sft-y.json"]))
     assert notes == ["other stages of the same training, from the folders below: r/raft/x.json, r/raft/y.json"]
+
+
+@pytest.mark.parametrize("setting", [{"run.sampling.temperature": 0.0}, {"run.sampling.max_tokens": 8192}])
+def test_the_first_result_of_a_pattern_does_not_decide_which_stages_are_added(setting: dict[str, Any]) -> None:
+    write_result(Path("r/another.json"), COUNTS, **setting)
+    write("r/sft", "r/raft/cycle_1")
+    assert gathered(as_pattern(["r/another.json", "r/sft.json"]))[0] == ["another", "sft", "cycle_1"]
 
 
 def test_work_that_fresh_has_set_aside_is_not_added() -> None:
