@@ -63,7 +63,7 @@ class Leaderboard:
         return {name: row.result for name in self.benchmarks if (row := self.row(model, name)) is not None}
 
     def standings(self, benchmark: str) -> dict[str, Standing]:
-        """Each model's standing on a benchmark, for the models that could be tested against another one."""
+        """Each model's standing on a benchmark, among the models that could be tested against another one."""
         comparison = self.benchmarks[benchmark]
         scores = {
             row.result.name: round(value, 12)  # equal scores may differ by rounding errors

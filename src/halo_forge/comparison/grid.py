@@ -114,13 +114,11 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
         return len(dict(rows)) < len(rows)
 
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
-    by_location = (
-        {r.path: quote_path(stem(r.path)) for r in results},
-        {r.path: quote_path(_folder(r)) for r in results},
-    )
-    namings = [models, *(names for names in by_location if len(set(names.values())) > 1 and not mixes_models(names))]
+    files = {result.path: quote_path(stem(result.path)) for result in results}
+    folders = {result.path: quote_path(_folder(result)) for result in results}
+    places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
     disambiguated = dict(models)  # the last resort: a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
-    return min(filter(tells_results_apart, [*namings, disambiguated]), key=lambda names: len(set(names.values())))
+    return min(filter(tells_results_apart, [models, *places, disambiguated]), key=lambda names: len({*names.values()}))
