@@ -133,9 +133,8 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     hashes = {name: {problems[name].hash for _, problems in with_counts} - {None} for name in common}
     if edited := [name for name in common if len(hashes[name]) > 1]:
         yield f"different problems under the same ids: {len(edited)} of {len(common)} ({_show(edited[0])[0]})"
-    totals = {result.path: result.total for result in results if result.total is not None}
     if len(with_counts) < len(results):  # some have only totals, so their ids could not be compared
-        yield from _if_different("number of problems", totals)
+        yield from _if_different("number of problems", {r.path: r.total for r in results if r.total is not None})
 
 
 def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]) -> Iterator[str]:
@@ -145,13 +144,13 @@ def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, 
         distinct = {_comparison_key(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
         if len(distinct) < 2 or (keys == ("verifier",) and _same_judge(results)):
             continue
-        programs = {_comparison_key(result.setting(*_AGENT, "program")) for result in results if result.path in values}
-        if keys == _PROMPTS and len(programs) >= len(distinct):
+        by_program = {(str(r.setting(*_AGENT, "program")), str(values[r.path])) for r in results if r.path in values}
+        if keys == _PROMPTS and len(dict(by_program)) == len(by_program):
             continue  # the prompts differ only between programs, and the note on those says more
         readable = {file: None if keys == _PROMPTS else _without_hash(value) for file, value in values.items()}
-        if len(set(map(_comparison_key, readable.values()))) > 1:
+        if len(set(map(_comparison_key, readable.values()))) >= len(distinct):
             yield _values_by_file(label, readable)
-        else:  # only hashes differ
+        else:  # some values differ only in their hash
             yield f"{label}: not the same in {_list_names(list(values))}"
 
 
@@ -231,7 +230,8 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     tries = {result.path: result.max_tries for result in results}
     yield from _if_different("tries", tries)
     yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
-    if (fewest := min(tries.values())) > 1 and all(result.unfinished is None for result in results):
+    can_compare = all(result.unfinished is None and result.feedback is results[0].feedback for result in results)
+    if can_compare and (fewest := min(tries.values())) > 1:
         yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
 
 

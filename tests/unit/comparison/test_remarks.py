@@ -79,7 +79,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
         (
             {"tries": 2, "feedback": "full"},
             {"tries": 2, "feedback": "errors"},
-            ["WARNING: the later tries had different feedback: full in a.json, errors in b.json", FIRST_TRY],
+            ["WARNING: the later tries had different feedback: full in a.json, errors in b.json"],
         ),
         ({}, {"sandbox": {"tier": "confined"}}, ["sandbox: strict in a.json, confined in b.json"]),
         (
@@ -118,11 +118,16 @@ def test_agents_estimates_and_unfinished_runs_get_a_note(fields: dict[str, Any],
     assert remarks([measured("a"), measured("b", **fields)]) == [note]
 
 
-@pytest.mark.parametrize("third", [{}, agent(prompts="3d", program="y")])
+@pytest.mark.parametrize("third", [{}, agent(prompts="3d", program="y"), agent(prompts="1f", program="y")])
 def test_a_third_result_does_not_hide_that_one_program_had_different_prompts(third: Any) -> None:
     runs = {"a": agent(prompts="1f", program="x"), "b": agent(prompts="2e", program="x"), "c": third}
     notes = remarks([measured(name, run) for name, run in runs.items()])
     assert any(note.startswith("the agent's prompts: not the same in a.json") for note in notes)
+
+
+def test_settings_that_differ_only_in_their_hash_are_not_listed_as_equal_beside_a_third() -> None:
+    edited = [measured(name, sampling(few_shot={"name": "x", "count": 3, "hash": name})) for name in "ab"]
+    assert remarks([*edited, measured("c")]) == ["few shot: not the same in a.json, b.json and c.json"]
 
 
 def test_a_single_result_gets_no_note_on_its_tries_or_its_progress() -> None:
