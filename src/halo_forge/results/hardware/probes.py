@@ -120,10 +120,7 @@ class AmdGpu:
             raise FileNotFoundError(f"{self.device} is gone")
         try_read = ValueReader()
         power_w = try_read("power_w", lambda: _number(self.power, "no power in hwmon") * _MICRO)
-        temperature_c = try_read("temperature_c", lambda: _number(self.temperature, "no temperature in hwmon") * _MILLI)
         memory_files = [self.device / f"mem_info_{kind}_used" for kind in ("vram", "gtt")]
-        memory_bytes = try_read("memory_bytes", lambda: sum(map(_number, memory_files)))
-        busy_pct = try_read("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent")))
         energy_j = None
         if self.smi is None:
             try_read.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is missing or unusable"
@@ -133,18 +130,20 @@ class AmdGpu:
         return Reading(
             energy_j=energy_j,
             power_w=power_w,
-            memory_bytes=memory_bytes,
-            busy_pct=busy_pct,
-            temperature_c=temperature_c,
+            memory_bytes=try_read("memory_bytes", lambda: sum(map(_number, memory_files))),
+            busy_pct=try_read("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent"))),
+            temperature_c=try_read("temperature_c", lambda: _number(self.temperature, "no sensor in hwmon") * _MILLI),
             pids=self._pids(),
             faults=try_read.faults,
         )
 
     def _pids(self) -> frozenset[int]:
-        files = self.sys.glob(f"class/kfd/kfd/proc/*/vram_{self.kfd_id}")
-        # Unified memory is not counted as any process's VRAM, so on an APU every listed process counts.
-        in_use = [file for file in files if self.info.in_package or read_sysfs(file) not in ("", "0")]
-        return frozenset(int(file.parent.name) for file in in_use)
+        files = self.sys.glob(f"class/kfd/kfd/proc/*/vram_{self.kfd_id}")  # each process has one for every GPU
+        return frozenset(int(file.parent.name) for file in files if self._is_used(file))
+
+    def _is_used(self, vram: Path) -> bool:
+        # Unified memory is not counted as any process's VRAM, so an APU counts if the process has no other GPU.
+        return read_sysfs(vram) not in ("", "0") or (self.info.in_package and [*vram.parent.glob("vram_*")] == [vram])
 
 
 def _is_in_package(device: Path) -> bool:
@@ -250,25 +249,21 @@ def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Devic
     if not zones:
         raise NoDevices("this system has no RAPL (/sys/class/powercap/intel-rapl:*)")
     try:
-        packages = []
-        for zone in zones:
-            wraps_at_j = _number(zone / "max_energy_range_uj") * _MICRO
-            info = DeviceInfo(DeviceKind.CPU, zone.name, names[zone], EnergySource.RAPL, wraps_at_j=wraps_at_j)
-            packages.append(CpuPackage(info, zone))
-            packages[-1].read()  # raises if we lack permission
-        return packages
+        return [CpuPackage(zone, names[zone]) for zone in zones]
     except PermissionError as error:
         raise NoDevices(f"only root may read {error.filename}") from error
     except (OSError, ValueError) as error:
         raise NoDevices(f"RAPL cannot be read: {error}") from error
 
 
-@dataclass(frozen=True, slots=True)
 class CpuPackage:
     """One CPU package. Its counter is in microjoules and wraps at ``max_energy_range_uj``."""
 
-    info: DeviceInfo
-    zone: Path
+    def __init__(self, zone: Path, name: str) -> None:
+        wraps_at_j = _number(zone / "max_energy_range_uj") * _MICRO
+        self.info = DeviceInfo(DeviceKind.CPU, zone.name, name, EnergySource.RAPL, wraps_at_j=wraps_at_j)
+        self.zone = zone
+        self.read()  # raises if we lack permission
 
     def read(self) -> Reading:
         return Reading(energy_j=_number(self.zone / "energy_uj") * _MICRO)

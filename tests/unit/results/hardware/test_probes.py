@@ -75,6 +75,14 @@ def test_gpu_on_the_processor_is_known_by_its_table_of_metrics(strix: Path) -> N
         assert gpu.read().pids == ({1, os.getpid()} if on_chip else {os.getpid()}), "its memory is in no VRAM"
 
 
+def test_process_on_a_card_is_not_on_the_integrated_gpu_beside_it(strix: Path) -> None:
+    """The kernel gives each ROCm process a file for every GPU, also for those that it does not use."""
+    write_tree(strix, {f"{CARD}/hwmon/hwmon5/in1_input": 1012, "class/kfd/kfd/proc/1/vram_777": 20 * GIB})
+    (gpu,) = amd_gpus(strix, no_smi)
+    assert gpu.info.in_package
+    assert gpu.read().pids == {os.getpid()}
+
+
 def test_power_of_an_apu_is_never_added_to_that_of_its_processor(strix: Path) -> None:
     """Without the table of metrics, the voltage that only APUs have shows what it is."""
     (strix / f"{CARD}/hwmon/hwmon5/in1_input").write_text("1012\n")
