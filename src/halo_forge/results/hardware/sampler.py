@@ -6,7 +6,7 @@ hangs, the thread is abandoned. If a vendor's library raises an exception, the v
 recorded, and the next reading tries again.
 
 Limits: resident memory is summed over processes, so shared pages are counted once for each process. Programs that start
-and end between two readings are missed.
+and end between two readings are missed. A CPU's counter that is reset near its maximum seems to have wrapped.
 """
 
 from __future__ import annotations
@@ -211,6 +211,7 @@ class Collector:
 
     def collect(self, at: float, clock_s: float) -> None:
         """Read all devices. `at` is Unix time, and `clock_s` a monotonic clock that stops while the machine sleeps."""
+        started = time.monotonic()
         host = None
         try:
             host = self.host()
@@ -220,6 +221,8 @@ class Collector:
         if host is not None:
             for log, reading in zip(self._logs, readings, strict=True):
                 _log_processes(log, reading, host.pids)
+        if time.monotonic() - started > _TIMEOUT_S:
+            return  # a driver hung, so the values are from an unknown time after `clock_s`
 
         now = _Snapshot(at, clock_s, readings, host)
         before, self._last = self._last, now
@@ -311,10 +314,10 @@ def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: floa
         log.faults["energy_j"] = _STALLED
         counter_j = None
 
-    # A counter that has stalled may catch up later, with energy that was already calculated from the power.
-    prefers_power = not counter_j or log.faults.get("energy_j") == _STALLED
     powers = [power_w for power_w in (before.power_w, now.power_w) if power_w is not None and 0 <= power_w <= MAX_W]
-    if prefers_power and len(powers) == 2 and seconds <= _MAX_GAP_S:
+    if powers and log.faults.get("energy_j") == _STALLED:
+        counter_j = None  # it may catch up, with energy that was already calculated from the power
+    if not counter_j and len(powers) == 2 and seconds <= _MAX_GAP_S:
         return sum(powers) / 2 * seconds
     log.counted |= counter_j is not None
     return counter_j

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from halo_forge.results.hardware import sampler
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import MAX_SLICES, DeviceKind, Reading
 from halo_forge.results.schema import Hardware
 from halo_forge.store import PhaseSpans
-from support.measuring import BEGAN, Recording, joules, known_s, listed, looked_at, seconds
+from support.measuring import BEGAN, Recording, joules, known_s, listed, looked_at, quiet_host, seconds
 
 NOWHEN = PhaseSpans({}, {})
 gaps = st.floats(0.05, 29)
@@ -100,6 +102,26 @@ def test_counter_that_only_jumps_is_not_named_as_the_source() -> None:
 def test_counter_that_stalls_and_catches_up_counts_nothing_twice() -> None:
     readings = [Reading(energy_j=e, power_w=50.0) for e in (0.0, 50.0, 50.0, 50.0, 200.0, 250.0)]
     assert joules(looked_at([listed(readings)], range(6))) == 250
+    readings[4] = Reading(energy_j=200.0)  # no power at the moment when it catches up
+    session = looked_at([listed(readings)], range(6))
+    assert (joules(session), known_s(session)) == (150, 3)
+
+
+def test_driver_that_answers_late_loses_no_energy(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(sampler, "time", clock)
+    delays = iter((0, 0, 60, 0))
+
+    def read() -> Reading:
+        clock.now += next(delays)
+        return Reading(energy_j=300 * clock.now, power_w=300.0)
+
+    collector = sampler.Collector([SimpleNamespace(info=listed([]).info, read=read)], quiet_host)
+    for _ in range(4):
+        collector.collect(BEGAN + clock.now, clock.now)
+        clock.now += 1
+    session = collector.session(0, complete=True)
+    assert (joules(session), known_s(session)) == (300 * 63, 63)
 
 
 def test_counter_that_never_advanced_gives_no_energy_in_a_short_run() -> None:
