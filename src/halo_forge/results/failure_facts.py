@@ -26,14 +26,15 @@ _DOWNLOAD = re.compile(
     r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
     (?:(?:then|do|\w+=\S*+|sudo|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
     (?: (?:\S{0,300}/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
-        (?![^;&|\n]*(?:--no-index|--help|[ ]-e[ ]/|[ ]['"]?\.(?:[\s;&|/\[]|$)))  # unless it is a local package
-      | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go)[ ]+(?:-\S+[ ]+){0,3}(?:install|update|add|get)\b
+        (?![ ]/|[^;&|\n]*(?:--no-index|--help|[ ]-e[ ](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))  # unless local
+      | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
+        (?:install|update|add|get|download|c?i)\b(?![ ]\./|[^;&|\n]*--(?:offline|path))
       | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
       | git[ ]+(?:fetch|pull)\b
     )""",
     re.MULTILINE | re.VERBOSE,
 )
-_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")  # a cheap prefilter
+_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "npm", "http", "fetch", "pull")  # a cheap prefilter
 # <<EOF or <<-'EOF', the rest of that line, and the body up to its closing line. The body is text, and is not run.
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-? ?['\"]?(\w+)(?P<rest>.*)(?s:\n.*?(?:^\t*\1$|\Z))?", re.MULTILINE)
 
