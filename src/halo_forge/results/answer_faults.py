@@ -87,8 +87,8 @@ _PYTHON_SYNTAX = _FunctionSyntax(
     filler=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
     end=re.compile(r"\Z|```|(?<=\n)\S"),  # the end of the text, a code fence, or an unindented line
 )
-_BRACE_SYNTAX = _FunctionSyntax(  # the braces of Go's type interface{} are no body
-    signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*(?<!interface)\{"),  # (int a) const {
+_BRACE_SYNTAX = _FunctionSyntax(  # the braces of Go's types interface{} and struct{} are no body
+    signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*(?<!interface)(?<!struct)\{"),  # (int a) const {
     filler=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
     end=re.compile(r"\Z|```|\}"),
 )
@@ -184,13 +184,13 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return "check the prompts with which they were generated, or let benchmark run generate them"
     is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
+    needs_chat = {"--tries": result.max_tries > 1, "--stop-after-code": result.setting("sampling", "stop_after_code")}
+    completion = "--prompt-style completion" + "".join(f" without {name}" for name, used in needs_chat.items() if used)
     if fault is AnswerFault.LOOPS:
         has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY
         option = "a higher --repetition-penalty" if has_penalty else f"--repetition-penalty {_ADVISED_PENALTY}"
         penalty = f"{option} ends most loops, and a higher token limit does not"
-        if is_completion:
-            return penalty
-        return f"if this is a base model, give --prompt-style completion; else {penalty}"
+        return penalty if is_completion else f"if this is a base model, give {completion}; else {penalty}"
     # For the other faults, suspect the prompt's wording first, then its style.
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and is_completion)
     if depends_on_wording and protocol is not None:
@@ -200,5 +200,5 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
-        return "--prompt-style completion lets the model continue the function itself"
-    return "if this is a base model, give --prompt-style completion"
+        return f"{completion} lets the model continue the function itself"
+    return f"if this is a base model, give {completion}"

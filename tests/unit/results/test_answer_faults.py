@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.answer_faults import AnswerFault, fault_of
+from halo_forge.results.answer_faults import AnswerFault, fault_of, remedy
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.solvers.prompts import COMPLETE_FUNCTION
@@ -50,6 +50,7 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CPP, "```cpp\nint f(int x) {\n    // Your code here\n}\n```", {}, AnswerFault.NO_BODY),
         (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) []interface{} {\n    return nil\n}\n```", {}, None),
+        (GO, "```go\nfunc f(x int) map[int]struct{} {\n    return nil\n}\n```", {}, None),
         (CODE, LOOP, CUT, AnswerFault.LOOPS),
         (CPP, "".join(f"    int {name} = 0;\n" for name in ascii_lowercase * 3), CUT, AnswerFault.LOOPS),
         (CPP, "    double bill = 0." + "0" * 500, CUT, AnswerFault.LOOPS),
@@ -81,7 +82,7 @@ def test_a_fault_is_reported_if_many_samples_have_it(faulty: int, total: int, is
 
 
 @pytest.mark.parametrize(
-    ("text", "style", "revision", "remedy"),
+    ("text", "style", "revision", "advice"),
     [
         (STUB, "chat", 1, f"--prompt-revision {PROMPT_REVISION}"),
         (STUB, "chat", 2, "--prompt-style completion"),
@@ -90,9 +91,19 @@ def test_a_fault_is_reported_if_many_samples_have_it(faulty: int, total: int, is
         ("", "chat", 1, "--prompt-style completion"),
     ],
 )
-def test_the_remedy_depends_on_the_prompts(text: str, style: str, revision: int, remedy: str) -> None:
+def test_the_remedy_depends_on_the_prompts(text: str, style: str, revision: int, advice: str) -> None:
     (caveat,) = result([judged(text, index) for index in range(5)], style=style, revision=revision).caveats
-    assert remedy in caveat.advice
+    assert advice in caveat.advice
+
+
+@pytest.mark.parametrize(
+    ("settings", "option"), [({"tries": 2}, "--tries"), ({"sampling": {"stop_after_code": True}}, "--stop-after-code")]
+)
+@pytest.mark.parametrize("fault", [AnswerFault.EMPTY, AnswerFault.NO_BODY, AnswerFault.LOOPS])
+def test_the_remedy_names_what_completions_refuse(fault: AnswerFault, settings: dict[str, Any], option: str) -> None:
+    run = {"sampling": {}, **settings}
+    run["sampling"] |= {"prompt_revision": PROMPT_REVISION}
+    assert f"--prompt-style completion without {option}" in remedy(fault, Result(pass_at_k={}, run=run))
 
 
 def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
