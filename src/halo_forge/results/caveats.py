@@ -307,7 +307,7 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
         option = "--max-tokens" if has_completion_prompts(run.result.run) else "--think-budget"  # a budget needs a chat
-        advice = _advice_by_source(run, f"allow more with {option}", "sample them again with a higher token limit")
+        advice = _advice_by_source(run, f"allow more with {option}")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
 
@@ -318,10 +318,9 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
     """
     drafts = run.symptoms.passed_without_thinking
     if drafts.samples and run.symptoms.thinking_opened.samples:
-        what = (
-            f"{run.share(drafts)} passed without a </think>, while {run.symptoms.thinking_opened.samples} have one and "
-            "no <think>; if they were cut off while thinking, a draft passed"
-        )
+        others = pluralise(run.symptoms.thinking_opened.samples, "sample has", "samples have")
+        what = f"{run.share(drafts)} passed without a </think>, while {others} one and no <think>; "
+        what += "if they were cut off while thinking, a draft passed"
         yield _on_samples("perhaps_drafts", drafts, what, "put the <think> of the chat template before every text")
 
 
@@ -359,8 +358,7 @@ def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
         more = "raise the problems' own max_tokens" if has_own_limit else "allow more with --max-tokens"
         if not run.problems:  # their limits are not known for later tries and unfinished runs
             more += ", or with a problem's own max_tokens if it has one"
-        advice = _advice_by_source(run, more, "sample them again with a higher limit")
-        yield _on_samples("cut_off", affected, what, advice)
+        yield _on_samples("cut_off", affected, what, _advice_by_source(run, more))
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -494,12 +492,11 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if many samples failed for one reason, unless other caveats already explain as many failures."""
-    failure, seen = run.result.common_failure, run.symptoms
-    simple_causes = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
-    faults = (affected for fault, affected in seen.answer_faults.items() if fault is not AnswerFault.CHAT_AS_COMPLETION)
-    server_causes = (Affected(seen.refused.total()), seen.anomalies.get(Anomaly.CONTEXT_FULL, Affected()))
-    causes = (*simple_causes, *seen.other_languages.values(), *faults, *server_causes)
-    if failure is not None and sum(cause.samples for cause in causes) < failure.samples:
+    failure = run.result.common_failure
+    kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
+    causes = [caveat for check in kinds for caveat in check(run)]
+    causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
+    if failure is not None and sum(cause.samples or 0 for cause in causes) < failure.samples:
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"
@@ -547,9 +544,9 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
     return Caveat(kind, what, advice, len(affected.problems), affected.samples)
 
 
-def _advice_by_source(run: _JudgedRun, advice: str, for_files: str) -> str:
-    """Choose `advice` if this run generated the samples, or `for_files` if they came from a file."""
-    return advice if "sampling" in run.result.run else for_files
+def _advice_by_source(run: _JudgedRun, advice: str) -> str:
+    """How to allow more tokens: `advice`, unless the samples came from a file."""
+    return advice if "sampling" in run.result.run else "sample them again with a higher token limit"
 
 
 def _ids(ids: Sequence[str]) -> str:

@@ -32,6 +32,7 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
+from halo_forge.types.project import Instance
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
 RUN = {"model": {"name": "m"}, "problems": {"name": "p", "languages": ["cpp"]}, "sandbox": {"tier": "strict"}}
@@ -210,6 +211,7 @@ def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
     ended = judged(PROBLEMS[0], 0, text="Hm.</think>int main() {}")
     cut = judged(PROBLEMS[0], 1, finish_reason=FinishReason.LENGTH)
     assert kinds(result([ended, cut])) == [("perhaps_drafts", 1, 1)]
+    assert "while 1 sample has one" in result([ended, cut]).warnings[0]
     assert kinds(result([ended, judged(PROBLEMS[0], 1, finish_reason=FinishReason.STOP)])) == []
 
 
@@ -276,6 +278,13 @@ def test_several_causes_together_may_explain_a_common_failure() -> None:
     assert [kind for kind, _, _ in kinds(found)] == ["only_reasoning", "looping_answers", "cut_off"]
 
 
+def test_faults_that_are_too_rare_for_a_caveat_do_not_hide_a_common_failure() -> None:
+    cut = {"outcome": Outcome.NO_CODE, "finish_reason": FinishReason.LENGTH}
+    texts = ["", "Hm, well. " * 50]
+    samples = [judged(one, index, text=text, **cut) for one in PROBLEMS[:2] for index, text in enumerate(texts)]
+    assert kinds(result(samples)) == [("common_failure", 2, 4)]
+
+
 @pytest.mark.parametrize(("penalty", "advice"), [(None, "--repetition-penalty 1.1"), (1.1, "a higher --repetition")])
 def test_no_penalty_is_advised_that_the_run_already_has(penalty: float | None, advice: str) -> None:
     loops = all_right(outcome=Outcome.NO_CODE, text="Hm, well. " * 50, finish_reason=FinishReason.LENGTH)
@@ -302,6 +311,14 @@ def test_a_package_is_real_wherever_a_problem_s_import_lists_it(prompt: str) -> 
     problems = [replace(PROBLEMS[0], prompt=prompt)]
     failed = judged(problems[0], 0, Outcome.RUNTIME_ERROR, "ModuleNotFoundError: No module named 'shapely'")
     assert kinds(result([failed], problems)) == [("missing_package", 1, 1)]
+
+
+def test_a_patch_that_imports_what_its_instance_lacks_misses_no_package() -> None:
+    instance = Instance("p0", "a/b", "abcdef0", "", "", ("test_new",), (), "")
+    problem = replace(PROBLEMS[0], cases=(), instance=instance)
+    detail = "no test was reported\nModuleNotFoundError: No module named 'numpy'"
+    found = result([judged(problem, 0, Outcome.RUNTIME_ERROR, detail, form=SampleForm.PATCH)], [problem])
+    assert "missing_package" not in [caveat.kind for caveat in found.caveats]
 
 
 def test_mixed_revisions_get_advice_for_a_command_without_rejudge() -> None:
