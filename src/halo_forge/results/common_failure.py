@@ -85,8 +85,7 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if outcome is Outcome.MEMORY_LIMIT:
         yield "the program ran out of memory", _more("memory_limit", problem.limits.memory_mb)
     if outcome is Outcome.NO_CODE:
-        advice = "ask for code in the prompt; a base model is asked with --prompt-style completion"
-        yield "there is no code in the answer", advice
+        yield "there is no code in the answer", "check that the prompt asks for code, and that --prompt-style is right"
     if outcome is Outcome.BAD_EDIT:
         yield "the edit cannot be applied", "see in a few samples whether they name the files as asked"
     if outcome is Outcome.OUTPUT_LIMIT:

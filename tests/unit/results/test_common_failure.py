@@ -113,6 +113,13 @@ def test_a_missing_module_is_the_models_mistake_if_the_problem_brings_all_that_i
     assert found(RUNTIME, missing, cases=(), entry_point=None, instance=instance) is None
 
 
+def test_no_prompt_style_is_advised_because_the_run_may_have_it_or_refuse_it() -> None:
+    failure = found(Outcome.NO_CODE)
+    assert failure is not None
+    assert "--prompt-style" in failure.advice
+    assert "completion" not in failure.advice
+
+
 def test_samples_from_a_file_get_no_option_that_generates() -> None:
     for failure in (found(Outcome.NO_CODE, from_file=True), found(COMPILE, "SyntaxError: x", from_file=True)):
         assert failure is not None
