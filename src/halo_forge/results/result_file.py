@@ -27,6 +27,7 @@ from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
+_EVALPLUS_KEY = "eval"  # EvalPlus's own file has a "pass_at_k" too, in another format
 _HEAD_BYTES = 512
 _RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_NUMBER = 10**9  # more than any revision, and than the tokens of any sample
@@ -46,7 +47,7 @@ def looks_like_result(raw: bytes) -> bool:
         data = json.loads(raw)
     except (ValueError, RecursionError):
         return False
-    return isinstance(data, dict) and _RESULT_KEY in data and not is_comparison(data)
+    return isinstance(data, dict) and _RESULT_KEY in data and _EVALPLUS_KEY not in data and not is_comparison(data)
 
 
 def starts_like_result(path: Path) -> bool:
@@ -76,10 +77,9 @@ def parse_object(text: str, source: Source) -> JSONObject:
 
 def read_result(data: JSONObject, source: Source) -> Result:
     """Validate a JSON object as a result."""
-    if _RESULT_KEY not in data:
-        raise source.invalid(
-            f"not a result: it has no {quote(_RESULT_KEY)}; name a file that benchmark run or score wrote"
-        )
+    if _RESULT_KEY not in data or _EVALPLUS_KEY in data:
+        why = "it is in EvalPlus's format" if _RESULT_KEY in data else f"it has no {quote(_RESULT_KEY)}"
+        raise source.invalid(f"not a result: {why}; name a file that benchmark run or score wrote")
     try:
         result = Result.model_validate({**data, "path": source.name, "name": source.name})
     except ValidationError as error:
@@ -100,7 +100,7 @@ class _LineCounts:
 
 
 def read_sample_lines(stream: ByteStream, source: Source) -> Result:
-    """Compute a result from a file that has one line per judged sample. It needs at least one verdict."""
+    """Count the verdicts in a file with one line per sample, by problem. The rates and `Result.samples` stay unset."""
     tallies: dict[str, _LineCounts] = {}
     tokens: int | None = 0
     unscored = 0
