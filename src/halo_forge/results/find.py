@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
@@ -146,7 +147,7 @@ def _has_sample_lines(path: str) -> bool:
 
 def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
-    files = [entry for entry in entries_under(Path(path)) if not entry.is_dir()]
+    files = [entry for entry in _current_entries(Path(path)) if not entry.is_dir()]
     results = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results
@@ -181,6 +182,12 @@ def entries_under(top: Path, *, skip_unreadable: bool = False, depth: int = _MAX
                     raise ResultFileError(f"{quote_path(str(parent))}: cannot be read: {error.strerror}") from None
 
 
+def _current_entries(top: Path, *, skip_unreadable: bool = False) -> Iterator[Path]:
+    """The entries under `top`, except those that ``--fresh`` has moved to a folder such as ``raft.old-1``."""
+    entries = entries_under(top, skip_unreadable=skip_unreadable)
+    return (entry for entry in entries if not re.search(r"\.old-\d+/", entry.relative_to(top).as_posix()))
+
+
 def _may_be_result(path: Path) -> bool:
     """Whether a file that was found in a folder is a result, or a ``NAME_results.jsonl``."""
     if not _is_output_of_run(path):  # --output takes any name, so the name only matters for other files
@@ -208,12 +215,7 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
     """
     loaded_paths = {os.path.realpath(result.path) for result in results}
     folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
-    below = (
-        file
-        for top in folders
-        for file in entries_under(top, skip_unreadable=True)
-        if file.parent != top and ".old-" not in str(file.parent.relative_to(top))  # --fresh has set those aside
-    )
+    below = (file for top in folders for file in _current_entries(top, skip_unreadable=True) if file.parent != top)
     by_real_path = {
         os.path.realpath(file): str(file)
         for file in islice(below, _MAX_ENTRIES)

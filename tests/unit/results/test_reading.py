@@ -138,6 +138,22 @@ def test_a_folder(tmp_path: Path) -> None:
     assert load(tmp_path) == ["cycle_9", "cycle_10", "sft"]
 
 
+def test_a_backup_is_only_read_if_it_is_named(tmp_path: Path) -> None:
+    for name in ("raft/new", "raft.old-1/earlier", "raft.old-1/greedy/earlier_too", "sft.old-prompt/other"):
+        write_result(tmp_path / f"{name}.json", PAIRS)
+    assert load(tmp_path) == ["new", "other"]
+    assert load(tmp_path / "raft.old-1") == ["earlier", "earlier_too"]
+
+
+def test_the_file_of_evalplus_is_no_result(tmp_path: Path) -> None:
+    write_result(tmp_path / "a.json", PAIRS)
+    other = tmp_path / "samples_eval_results.json"
+    other.write_text('{"date": "", "hash": "", "eval": {}, "pass_at_k": {"base": {"pass@1": 0.5}}}')
+    assert load(tmp_path) == ["a"]
+    with pytest.raises(ResultFileError, match="not a result"):
+        load(other)
+
+
 def test_a_json_file_that_is_named_after_a_file_of_samples_is_a_result(tmp_path: Path) -> None:
     (tmp_path / "samples.jsonl_results.json").write_text('{"pass_at_k": {"1": 0.5}}')
     assert load_results([tmp_path]).results[0].pass_at_k == {1: 0.5}
