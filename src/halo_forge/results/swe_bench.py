@@ -188,7 +188,6 @@ def _result(
     resolved = sum(verdicts.values())
     return Result(
         path=path,
-        name=path,
         run={"model": {"name": name}, _KIND_KEY: kind},
         pass_at_k={},
         problems={
