@@ -204,7 +204,7 @@ class RunSettings(ScoreSettings, frozen=True):
     agent_program: PathName | None = None
     max_steps: Annotated[int | None, at_least(1)] = None
 
-    # This comes first, so that no other check asks for an option that an agent refuses.
+    # This comes first, because other checks advise adding options that an agent refuses.
     @model_validator(mode="after")
     def _check_agent_settings(self) -> Self:
         if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
@@ -231,9 +231,7 @@ class RunSettings(ScoreSettings, frozen=True):
         if "" in self.stop:
             raise UserError("--stop must not be empty")
         if self.few_shot is None and self.n_few_shot:
-            raise UserError(
-                f"--n-few-shot {self.n_few_shot} needs the examples; add --few-shot FILE, problems with a 'solution'"
-            )
+            raise UserError(f"--n-few-shot {self.n_few_shot} needs examples; leave it out, or add --few-shot FILE")
         if self.few_shot is not None and self.protocol is not None:
             raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
         if self.few_shot is not None and self.n_few_shot is None:
@@ -246,13 +244,14 @@ class RunSettings(ScoreSettings, frozen=True):
 
     @model_validator(mode="after")
     def _check_tries(self) -> Self:
-        if self.feedback is not None and self.tries is None:
-            raise UserError("--feedback is what a model is told before its next try; add --tries 2")
+        name = None if self.tries == 1 else self._first_given(("tries", "feedback"))
         harness = self.harness
         protocol_has_no_chat = harness and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION)
-        if self.max_tries > 1 and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
+        if name and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
             option = f"--protocol {self.protocol}" if protocol_has_no_chat else "--prompt-style completion"
-            raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
+            raise UserError(f"{option_of(name)} needs a chat, and {option} uses completion prompts; leave one out")
+        if self.feedback is not None and self.tries is None:
+            raise UserError("--feedback is what a model is told before its next try; add --tries 2, or leave it out")
         return self
 
     def _refuse_single_answer_settings(self, advice: str) -> None:
@@ -351,8 +350,8 @@ class RunSpec(RunSettings, frozen=True):
         required_samples += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
         for name, k, option in required_samples:
             if k > count:
-                advice = f"leave --greedy out, or lower {option}" if self.greedy else f"raise it or lower {option}"
-                raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; {advice}")
+                advice = "raise it without --greedy, or lower" if self.greedy else "raise it or lower"
+                raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; {advice} {option}")
         has_protocols_temperature = self.protocol and self.temperature is None and self.sampling != "model"
         if has_protocols_temperature and count > 1 and self.sampling_settings().temperature == 0:
             raise UserError(
