@@ -101,7 +101,7 @@ def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None
     for suffix in ("json", "samples.jsonl"):
         (ran.directory / f"copy.{suffix}").write_bytes((ran.directory / f"run.{suffix}").read_bytes())
     (ran.directory / "copy.jsonl").touch()  # an empty file needs no --overwrite
-    assert "there is no copy.tries" in ran("data", "export", "copy.json", "-o", "copy.jsonl").err
+    assert "missing from copy.tries" in ran("data", "export", "copy.json", "-o", "copy.jsonl").err
 
     ran.write("add.jsonl", ADD | {"id": "sum"})
     ran.write("sums.jsonl", {"task_id": "sum", "solution": RIGHT})

@@ -68,7 +68,7 @@ _MAX_ANSWER_CHARS = 64_000  # longer answers are truncated to this many characte
 
 
 def files_of_result(result: Result | Path) -> RunFiles:
-    """The files of a run, given its result or the path of its result file or of its file of samples."""
+    """The files of a run, given its result, its result file or its file of samples. Backups are not paired."""
     path = str(result) if isinstance(result, Path) else result.path
     try:
         return RunFiles.of(Path(path.removesuffix(".samples.jsonl")))
@@ -89,8 +89,6 @@ def evidence_of(result: Result) -> ResultEvidence:
     answers = tuple(_read_answers(files, result, problems, gaps))
     if not gaps and result.unfinished is None:  # a running run may have added samples since
         gaps += sample_gaps(result, files, answers)
-    if answers and lacks_tries(result, files):
-        gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
     unjudged = tuple(_unjudged(files, result, problems))
     if not answers and not unjudged:
         return ResultEvidence(gaps=tuple(gaps))
@@ -161,7 +159,7 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
 
 
 def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
-    """Yield a message if a finished run's samples are missing or do not match its counts, as after a partial copy."""
+    """Yield messages if a finished run's samples are missing or do not match its counts, as after a partial copy."""
     if not files.samples.exists():
         yield f"No samples: there is no {quote_path(files.samples.name)} beside the result."
         return
@@ -171,11 +169,14 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
+    if lacks_tries(result, files):
+        yield f"Not all later tries: {quote_path(files.tries.name)}, or a file in it, is not beside the result."
 
 
 def lacks_tries(result: Result, files: RunFiles) -> bool:
-    """Whether the result counts later tries, but was copied without their folder."""
-    return any(later.samples for later in result.later_tries.values()) and not files.tries.exists()
+    """Whether the result counts later tries, but was copied without one of their files."""
+    counted = (number for number, later in result.later_tries.items() if later.samples or later.unscored)
+    return not all(files.of_try(result.feedback, number).samples.exists() for number in counted)
 
 
 def _read_answers(

@@ -110,7 +110,7 @@ def _prompts_argument(compared: Sequence[Result]) -> str:
 
 
 def _judging_options(result: Result) -> Iterator[str]:
-    """The options that give `benchmark score` the result's recorded settings. ``--unsafe`` is never suggested."""
+    """`benchmark score`'s options for the recorded settings, except ``--unsafe``. A file of samples records none."""
     record = read_record(result.run)
     non_defaults = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
     non_defaults["protocol"] = protocol = result.setting("protocol", "name")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.samples_terminal import ProblemView
+from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
 from halo_forge.results.inspecting import overview_of, samples_of
 from halo_forge.results.schema import LaterTry, Result, RunState, Unfinished
@@ -109,7 +111,20 @@ def test_later_tries_that_were_not_copied_are_not_left_out_silently(result: Resu
         copied.records(later_tries=True)
     for shown, is_said in ((result, False), (copied, True)):
         lines = ProblemView(is_full=False).lines(shown, samples_of(shown, "p"))
-        assert any("Only first tries are shown" in line.plain for line in lines) == is_said
+        assert any("Not all tries are shown" in line.plain for line in lines) == is_said
+
+
+@pytest.mark.parametrize("later", [{"samples": 1}, {"unscored": 1}])
+def test_one_missing_file_of_tries_is_noticed(result: Result, tmp_path: Path, later: dict[str, int]) -> None:
+    path = tmp_path / "x.json"
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"later_tries": {2: later}}))
+    (tmp_path / "x.tries").mkdir()
+    reader = RunReader(path)
+    reader.update()
+    for evidence in (evidence_of(reader.result()), reader.evidence()):
+        assert evidence.gaps == ("Not all later tries: x.tries, or a file in it, is not beside the result.",)
+    with pytest.raises(ResultFileError, match="copy all files"):
+        reader.result().records(later_tries=True)
 
 
 def test_only_a_run_that_sampled_is_to_be_repeated_with_more_tries(result: Result, tmp_path: Path) -> None:

@@ -72,7 +72,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
         if ids and lacks_tries(result, files := RunFiles.of(Path(result.path))):
-            listener(Note(f"warning: there is no {quote_path(str(files.tries))}, so only first tries are exported"))
+            listener(Note(f"warning: tries that are missing from {quote_path(str(files.tries))} are not exported"))
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
