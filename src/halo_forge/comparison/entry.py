@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import product
 
@@ -75,7 +76,7 @@ def tabulate(
     if (cells := as_grid(results)) is None:
         return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if baseline is not None:
-        baseline = _find_model(baseline, cells)
+        baseline = _find_model(baseline, results, cells)
     return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
@@ -221,15 +222,14 @@ def _as_text(baseline: ResultSource, results: Sequence[Result]) -> str:
     raise UserError("the baseline is not one of the results to compare")
 
 
-def _find_model(baseline: ResultSource, cells: Cells) -> str:
+def _find_model(baseline: ResultSource, results: Sequence[Result], cells: Cells) -> str:
     """The model that `baseline` names, or else one of whose results it names; else `baseline` as a text."""
     if any(baseline == model for model, _ in cells):
         return str(baseline)
-    text = _as_text(baseline, list(cells.values()))
-    for (model, _), result in cells.items():
-        if text == result.name or os.path.realpath(text) == os.path.realpath(result.path):
-            return model
-    return text
+    name = _as_text(baseline, results)
+    with suppress(UserError):  # `leaderboard` refuses it, and lists the models instead of the files
+        name = _find_baseline(name, results)
+    return next((model for (model, _), result in cells.items() if result.name == name), name)
 
 
 def _find_baseline(baseline: str, results: Sequence[Result]) -> str:

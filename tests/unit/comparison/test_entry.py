@@ -252,6 +252,12 @@ def test_a_baseline_in_another_folder_does_not_stand_for_its_namesake() -> None:
     assert refusal(compare, named, baseline="base.json").startswith("--baseline base.json: not one of these results")
 
 
+@pytest.mark.parametrize("count", [2, 5])
+def test_the_baseline_is_named_alike_on_one_benchmark_and_on_several(count: int) -> None:
+    results = [changed(one, path=f"runs/{one.path}") for one in GRID[:count]]
+    assert compare(results, baseline="b-x.json").baseline == "b"
+
+
 def test_the_folder_of_a_decision_keeps_its_baseline_even_if_that_is_the_later_stage() -> None:
     for name, role in (("cycle_2", "baseline"), ("cycle_1", "candidate")):
         write_result(Path(f"decision/{name}.json"), COUNTS, **{"run.looks": {"role": role}})
