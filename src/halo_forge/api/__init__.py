@@ -114,7 +114,7 @@ def compare(
     sources: list[Any] = []
     for argument in results:
         sources += argument if isinstance(argument, list | tuple) else [argument]
-    for source in sources:
+    for source in sources if baseline is None else [*sources, baseline]:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"a {type(source).__name__} is not a result; give what run or score returned, or its file")
     with _reword_errors():

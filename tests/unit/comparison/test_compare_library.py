@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+import halo_forge as hf
 from halo_forge.comparison import compare
 from halo_forge.errors import UserError
 from halo_forge.results.schema import Result
@@ -31,6 +32,11 @@ def test_results_without_files_are_told_apart_and_checked() -> None:
     with pytest.raises(UserError, match="not comparable: verifier: auto in result 1, gcc in result 2"):
         compare(results)
     assert compare(results, force=True).forced
+
+
+def test_a_position_is_no_baseline() -> None:
+    with pytest.raises(UserError, match="int is not a result"):
+        hf.compare(unsaved(BAD), unsaved(GOOD), baseline=1)  # type: ignore[arg-type]
 
 
 def test_mistakes_are_refused() -> None:
