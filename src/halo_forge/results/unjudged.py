@@ -11,7 +11,7 @@ from halo_forge.results.schema import RunState
 from halo_forge.store.following import StoreFollower
 from halo_forge.types import Sample, SampleForm, SampleKey
 from halo_forge.types.episode import AgentFormat, Episode
-from halo_forge.types.plan import total
+from halo_forge.types.usage import total_usage
 
 
 class Stage(StrEnum):
@@ -49,12 +49,10 @@ def _sample_so_far(store: StoreFollower, key: SampleKey) -> Sample | None:
     if not (steps := store.steps(key)):
         return None
     has_tool_calls = any(call.id for step in steps for call in step.calls)
-    counted = [step for step in steps if not step.is_withheld]  # a withheld reply has no token counts
     return Sample(
         *key,
         text="",
         form=SampleForm.PATCH,
-        n_tokens=total(step.n_tokens for step in counted),
-        prompt_tokens=total(step.prompt_tokens for step in counted),
+        **total_usage(step for step in steps if not step.is_withheld).fields(),  # a withheld reply has no token counts
         episode=Episode(AgentFormat.TOOLS if has_tool_calls else AgentFormat.TEXT, system="", task="", steps=steps),
     )
