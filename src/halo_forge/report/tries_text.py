@@ -11,7 +11,7 @@ from halo_forge.results.schema import FeedbackGain, MeanTokens, Result
 def gain_lines(result: Result) -> Iterator[str]:
     """Sentences that compare n tries with feedback against pass@n, for the largest n that has enough samples.
 
-    If the run has more tries than that, a last sentence says what a full comparison needs.
+    If a finished run has more tries than that, a last sentence says what a full comparison needs.
     """
     gains = {tries: gain for tries, gain in result.feedback_gain.items() if gain is not None}
     if gains:
@@ -21,7 +21,7 @@ def gain_lines(result: Result) -> Iterator[str]:
         if with_feedback is not None and again is not None:
             yield f"Tokens a problem, up to the first pass: {with_feedback} with feedback, {again} asking again."
     max_tries = result.max_tries
-    if max_tries not in gains and result.pass_after_tries.get(max_tries) is not None:
+    if max_tries not in gains and result.pass_after_tries.get(max_tries) is not None and result.unfinished is None:
         temperature_hint = " and a temperature above 0" if result.setting("sampling", "temperature") == 0 else ""
         yield (
             f"Whether {max_tries} tries with feedback beat asking {max_tries} times is not known: that needs "

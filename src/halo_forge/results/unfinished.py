@@ -30,7 +30,7 @@ from halo_forge.store.identity import earlier_times, read_identity
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
-from halo_forge.types import Feedback, JSONObject, Problem, SamplingOverrides
+from halo_forge.types import CustomTest, Feedback, JSONObject, Problem, SamplingOverrides
 from halo_forge.types.project import Project, Tree
 
 # A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
@@ -173,7 +173,8 @@ class RunWatch:
 
 
 def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
-    """As much of a problem as is needed to find the symptoms in its samples."""
+    """What the run has stored of a problem. It lacks some details, so the final result may have other caveats."""
+    has_no_stored_tests = stored is not None and not (stored.tests or stored.cases or stored.cases_left_out)
     if stored is None or facts.prompt_starts_program is None:  # a completion still ends with the tested function
         stored = StoredProblem(facts.id, "", facts.language, tests=None if facts.entry_point is None else "")
     return Problem(
@@ -182,6 +183,7 @@ def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
         facts.language,
         tests=stored.tests,
         entry_point=facts.entry_point,
+        custom=CustomTest("") if facts.has_tests and has_no_stored_tests else None,
         any_language=facts.any_language,
         prompt_is_code=facts.prompt_starts_program or facts.has_suffix,
         suffix="" if facts.has_suffix else None,

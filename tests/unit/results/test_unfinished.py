@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -15,6 +16,7 @@ from halo_forge.errors import ResultFileError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.html import evidences_of, to_html
+from halo_forge.report.tries_text import gain_lines
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
@@ -23,7 +25,17 @@ from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Feedback, FinishReason, Language, LimitOverrides, Outcome, Problem, SampleForm
+from halo_forge.types import (
+    Case,
+    CustomTest,
+    Feedback,
+    FinishReason,
+    Language,
+    LimitOverrides,
+    Outcome,
+    Problem,
+    SampleForm,
+)
 from halo_forge.types.episode import Call, EpisodeProgress, Step
 from support.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
 
@@ -238,6 +250,19 @@ def test_failures_are_explained_as_in_the_result(
     assert read_unfinished(store.files).caveats[1:] == tuple(one for one in final.caveats if one.kind != "in_process")
 
 
+@pytest.mark.parametrize(
+    ("tests", "kinds"),
+    [({}, ["no_main"]), ({"cases": (Case("", "1"),)}, ["no_main"]), ({"custom": CustomTest("cc solution.c")}, [])],
+)
+def test_a_custom_command_needs_no_main_function(store: RunStore, tests: dict[str, Any], kinds: list[str]) -> None:
+    problem = Problem("p", "Do it.", Language.C, **tests)
+    store.write_problems([to_stored(problem)])
+    store.write_pending(replace(PENDING, problems=(ProblemFacts.of(problem),)))
+    error = replace(verdict(sample(0), Outcome.COMPILE_ERROR), detail="undefined reference to `main'")
+    store.add_judged(sample(0), error, TIMES)
+    assert [one.kind for one in read_unfinished(store.files).caveats[1:]] == kinds
+
+
 def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     store.write_pending(replace(PENDING, run=RUN | {"tries": 2, "feedback": "full"}))
     for name in "pq":
@@ -247,6 +272,7 @@ def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     result = read_unfinished(store.files)
     assert [caveat.kind for caveat in result.caveats] == ["unfinished", "full_feedback"]
     assert (result.pass_after_tries[2], result.rates["pass_after_2"].low) == (1.0, None)
+    assert list(gain_lines(result)) == [], "the run has --samples 2 already"
 
 
 def test_a_damaged_line_does_not_hide_a_run_with_later_tries(store: RunStore) -> None:
