@@ -114,6 +114,7 @@ class FromModel:
     _weights_note: Note | None = None  # says that a server's weights could not be verified
     _learned: Sequence[Fingerprint] = ()  # the problems on which halo-forge has trained the model
     _weights: Checkpoint | None = None  # if the model is a directory
+    _stored_keys: tuple[str, ...] = identity.ACCUMULATED_KEYS  # what `description` takes from the stored run
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -438,6 +439,7 @@ class FromModel:
             changes += tuple(identity.prompt_differences(stored, requested))
         if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
             changes = ()  # rejudging alone needs no model
+            self._stored_keys += ("prompt_style", "thinking")  # the samples are not from the server as it is now
         return Resumption(self.output, requested, self._spec, problems, changes)
 
     @contextlib.contextmanager
@@ -571,7 +573,7 @@ class FromModel:
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
-        of_all_sessions = {key: stored[key] for key in identity.ACCUMULATED_KEYS if key in stored}
+        of_all_sessions = {key: stored[key] for key in self._stored_keys if key in stored}
         return {**self._model_facts(), "name": self._name, "size_bytes": self._size_bytes, **of_all_sessions}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:

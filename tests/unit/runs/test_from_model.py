@@ -306,7 +306,9 @@ def test_a_server_has_to_get_the_prompts_of_the_stored_run(engine: FakeEngine, m
     assert refusal(run_with, PromptStyle.COMPLETION, None) == other_style
     assert refusal(run_with, PromptStyle.CHAT, False) == other_run("model.thinking: true there, false now")
     run_with(PromptStyle.CHAT, None)  # what is unknown is no difference
-    run_with(PromptStyle.CHAT, False, rejudge=True)  # nothing is generated
+    run_with(PromptStyle.COMPLETION, False, rejudge=True)  # nothing is generated
+    model = read_json("r.json")["run"]["model"]
+    assert (model["prompt_style"], model["thinking"]) == ("chat", True)  # as when the samples were generated
 
 
 @pytest.mark.parametrize(("thinking", "remark"), [(False, "; thinking is off as asked"), (None, "")])
