@@ -19,7 +19,7 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post
-from halo_forge.results.revisions import describe_judges, has_other_revision, rejudging_option
+from halo_forge.results.revisions import describe_judges, has_other_revision, how_to_judge_again
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
 from halo_forge.runs.outputs import Outputs, result_name, write_file
@@ -81,8 +81,7 @@ def deliver(
         _write_swe_bench_files(result, problems, store, model_names)
     listener(Finished(result))
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
-        again = f"repeat the command that judged them with {rejudging_option(result)}"
-        listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; for new ones, {again}"))
+        listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; {how_to_judge_again(result, ())}"))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {advice}"))
     if result.total_unscored:

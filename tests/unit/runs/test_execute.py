@@ -245,8 +245,9 @@ def test_verdicts_of_another_revision_of_the_judge_are_pointed_out() -> None:
     run()
     write_lines("r.samples.jsonl", [line | {"judge_revision": 1} for line in read_lines("r.samples.jsonl")])
     assert run()[1].notes[-1] == (
-        "note: the stored verdicts come from revision 1 of the judge; for new ones, repeat the command that judged "
-        "them with --rejudge"
+        "note: the stored verdicts come from revision 1 of the judge; to judge it again, run `halo-forge benchmark "
+        "score r.samples.jsonl --prompts p.jsonl --output r-rejudged.json`, or repeat its command with --rejudge, if "
+        "that was benchmark run"  # a training has no --rejudge
     )
 
 
