@@ -75,7 +75,7 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
     known = str(model["engine_version"])
     if version not in known.split(_VERSION_SEPARATOR):
         versions = f"{known}{_VERSION_SEPARATOR}{version}"
-        listener(Note(f"note: the engine's version has changed, and the result names both: {versions}"))
+        listener(Note(f"note: the engine's version has changed, and the result lists each: {versions}"))
         store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
 
 

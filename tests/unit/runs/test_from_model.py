@@ -87,7 +87,7 @@ def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine)
 
     engine.info, engine.placement = replace(engine.info, engine_version="2.0"), Placement("GPU", 1, 4)
     result, events = run(samples=2)
-    assert events.notes[-1] == "note: the engine's version has changed, and the result names both: 1.0, then 2.0"
+    assert events.notes[-1] == "note: the engine's version has changed, and the result lists each: 1.0, then 2.0"
     assert [alarm.partition(";")[0] for alarm in events.alarms] == ["WARNING: running on GPU, 1 of 4 layers offloaded"]
     assert "raise gpu_layers if you set it" in events.alarms[0]
     model = result.run["model"]
@@ -96,6 +96,9 @@ def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine)
 
     run(samples=2)
     assert engine.loads == 2  # a complete run needs no model
+
+    engine.info = replace(engine.info, engine_version="3.0")
+    assert run(samples=3)[1].notes[-1].endswith("the result lists each: 1.0, then 2.0, then 3.0")
 
 
 def test_a_run_keeps_the_fallback_engine_that_it_started_with(
