@@ -183,7 +183,7 @@ def download_model(source: ModelSource, listener: Listener, cancel: threading.Ev
 
 
 def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> FewShot | None:
-    """The few-shot examples for `problems`, or ``None``. Only problems with a solution can be examples."""
+    """The few-shot examples for `problems`, or ``None``. Their set is refused only if no language matches."""
     if spec.few_shot is None or spec.n_few_shot is None:
         return None
     file, count = str(spec.few_shot), spec.n_few_shot
