@@ -85,15 +85,14 @@ class _ShardResult:
         hashes = identity.get("problems", {}).get("hashes", {})
         counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
         has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
-        scored = identity.get("samples_file", {}).get("samples")
-        if not has_same_problems or scored != result.setting("samples_file", "samples"):
-            raise ResultFileError(f"{path} has other problems or samples than {files.run.name}; {_COPY_ADVICE}")
+        has_all_problems = len(ids) == result.setting("problems", "count")
+        has_same_samples = identity.get("samples_file", {}).get("samples") == result.setting("samples_file", "samples")
+        if not (has_same_problems and has_all_problems and has_same_samples):
+            raise ResultFileError(f"{path} has other problems or samples than its companion files; {_COPY_ADVICE}")
 
-        shard = cls(result, path, files, identity, Scope(ids, result.setting("samples")), number, count)
-        shard._check_verdicts()
-        return shard
+        return cls(result, path, files, identity, Scope(ids, result.setting("samples")), number, count)
 
-    def _check_verdicts(self) -> None:
+    def __post_init__(self) -> None:
         """Refuse files that lack verdicts of the result, as after an incomplete copy or a stopped --rejudge."""
         try:
             stored = Counter(number for number, judged in self._tries() if judged.verdict.score is not None)
@@ -246,7 +245,7 @@ def _summary_settings(shard: _ShardResult) -> JSONObject:
 
 
 def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener: Listener) -> ProblemSet:
-    """The problems of all shards, in the order of the whole set. Those that did not fit the context are in no shard."""
+    """The problems of all shards, in the order of the whole set, without those too long for their shard's context."""
     advice = "name the set that was judged with --prompts"
     judged = {name: shard.identity["problems"]["hashes"][name] for shard in shards for name in shard.scope.problems}
     try:

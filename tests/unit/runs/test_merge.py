@@ -253,7 +253,7 @@ def test_a_result_that_its_files_have_left_behind_is_refused() -> None:
     write_lines("s.jsonl", samples)
     run_shards(samples_file="s.jsonl")
     first, earlier = Path(PARTS[0]), Path(PARTS[0]).read_bytes()
-    message = "parts/1.json has other problems or samples than 1.run.json; copy all files of the run, or run"
+    message = "parts/1.json has other problems or samples than its companion files; copy all files of the run, or run"
 
     write_lines("s.jsonl", samples * 2)
     run(samples_file="s.jsonl", shard="1/2", output=PARTS[0])
@@ -270,6 +270,14 @@ def test_a_result_that_its_files_have_left_behind_is_refused() -> None:
     assert refusal(merged).startswith(message)
     write_lines("parts/1.run.json", [{}])
     assert refusal(merged).startswith(message)
+
+
+def test_a_problems_file_that_has_lost_an_unjudged_problem_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_problems("abc")
+    change_problems(monkeypatch, c={"fault": "no package"})
+    run_shards(samples=1)
+    write_lines("parts/1.problems.jsonl", read_lines("parts/1.problems.jsonl")[:1])
+    assert refusal(merged).startswith("parts/1.json has other problems or samples than its companion files; copy")
 
 
 def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
