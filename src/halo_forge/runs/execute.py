@@ -175,7 +175,8 @@ def _describe_kept_work(store: RunStore) -> str:
 
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
-    if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
+    waiting = [] if "samples_file" in store.identity else [store.waiting_keys]  # the file may no longer have them
+    if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, *waiting)):
         kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
         listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}, and will count when asked for again"))
     return not unrequested_count

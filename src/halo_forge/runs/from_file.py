@@ -20,12 +20,11 @@ from halo_forge.runs.identity import as_object, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
-from halo_forge.runs.resume import Resumption
+from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject
@@ -59,11 +58,10 @@ class FromFile:
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
         self._files = RunFiles.of(self.output)
-        with store_errors(self.output):
-            stored = None if spec.fresh else read_identity(self._files)
-        self._stored_file = as_object(as_object(stored).get("samples_file"))
+        stored = {} if spec.fresh else started_run(self._files)
+        self._stored_file = as_object(stored.get("samples_file"))
         # Up to format 2, files of samples were read in another way. The first format has no number.
-        self._has_old_format = stored is not None and stored.get("format") in (None, 2)
+        self._has_old_format = bool(stored) and stored.get("format") in (None, 2)
         self._stored_count = self._count_of_last_session()
         self._counted_samples = self._stored_count or CountedSamples.count(self._path, self._problems, chosen.selection)
         self.scope = Scope({problem.id for problem in self._problems.problems})

@@ -191,7 +191,8 @@ class Resumption:
 
         progress = peek(files)
         unjudged = requested.keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
-        unanswered = unjudged - {self.renamed.get(name, name) for name, _ in progress.waiting}
+        waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
+        unanswered = unjudged - {self.renamed.get(name, name) for name, _ in waiting}
         return {
             "hashes": {name: value for name, value in stored["hashes"].items() if name not in unjudged},
             "prompts": {name: value for name, value in stored["prompts"].items() if name not in unanswered},

@@ -23,18 +23,21 @@ from halo_forge.types.plan import EnginePlan, RunPlan
 from support.agents import project
 from support.running import (
     RIGHT,
+    UNJUDGEABLE,
     WRONG,
     Events,
     change_problems,
     other_run,
     passes,
     plan,
+    problem,
     read_json,
     read_lines,
     refusal,
     run,
     spec,
     write_lines,
+    write_problems,
 )
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -103,6 +106,21 @@ def test_a_sample_without_a_verdict_may_be_replaced() -> None:
     write_lines("s.jsonl", SAMPLES)
     result, _ = run(samples_file="s.jsonl")
     assert (passes(result), result.unscored) == ({"a": (1, 1), "b": (2, 1)}, 0)
+
+
+def test_a_problem_without_a_verdict_may_get_another_prompt() -> None:
+    write_lines("p.jsonl", [problem("a", prompt="Other.", **UNJUDGEABLE), problem("b")])
+    assert run(samples_file="s.jsonl")[0].unscored == 1
+    write_problems("ab")
+    assert passes(run(samples_file="s.jsonl")[0]) == {"a": (1, 1), "b": (2, 1)}
+
+
+def test_a_deleted_sample_without_a_verdict_is_no_part_of_the_run() -> None:
+    write_lines("s.jsonl", [SAMPLES[1], {"task_id": "b", "solution": "", "finish_reason": "error"}])
+    assert run(samples_file="s.jsonl")[0].unscored == 1
+    write_lines("s.jsonl", [SAMPLES[1]])
+    result, events = run(samples_file="s.jsonl", limit=1)
+    assert (events.notes, result.timing.verification_time is None) == ([], False)
 
 
 def test_a_change_is_found_after_a_session_that_left_its_problem_out() -> None:
