@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import UserError
-from halo_forge.training.spec import FullSpec
+from halo_forge.training.spec import FullSpec, SftSpec
 from halo_forge.types import PromptStyle
 
 
@@ -52,6 +52,11 @@ def test_a_base_model_with_a_chat_template_can_go_on_with_text() -> None:
 def test_values_out_of_their_range(changes: dict[str, Any], complaint: str) -> None:
     with pytest.raises(UserError, match=complaint):
         spec(**changes)
+
+
+def test_an_empty_output_does_not_mean_the_current_folder() -> None:
+    with pytest.raises(UserError, match=r"^--output is empty"):
+        SftSpec(model="m", data="a.jsonl", output="")
 
 
 def test_the_test_share_does_not_matter_if_a_set_has_its_training_set() -> None:
