@@ -186,6 +186,8 @@ def chatml(*turns: dict[str, str]) -> str:
         ),
         ({"text": chatml(*TURNS[:3])}, [("[s:s][u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant\n", "completion": "a"}, [("[u:q]", "a|")]),
+        ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant", "completion": "a\nb"}, [("[u:q]", "a\nb|")]),
+        ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant", "completion": "\na"}, [("[u:q]", "a|")]),
         (
             {"prompt": chatml(*TURNS[:4]) + "<|im_start|>assistant\n", "completion": "b"},
             [("[s:s][u:q][a:a][u:r]", "b|")],
