@@ -16,7 +16,7 @@ from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
-from halo_forge.store.ownership import Output, set_aside_from
+from halo_forge.store.ownership import Output, set_aside, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
 from halo_forge.training.outputs import phase_outputs
@@ -140,6 +140,7 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
     for cycle in untrained:
         set_aside_from(cycle.root, phase_outputs(cycle.dev))
+        set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
 
     for test in paths.tests():
         outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now

@@ -322,7 +322,10 @@ def test_the_teacher_is_fixed_by_a_sample_that_is_not_judged_yet(tmp_path: Path)
 
 @pytest.mark.parametrize(
     ("deleted", "outdated"),
-    [("cycle_2", {"cycle_2/dev", "final", "greedy/final", "also/x/final"}), ("sham", {"sham", "greedy/sham"})],
+    [
+        ("cycle_2", {"cycle_2/dev", "final", "greedy/final", "also/x/final", "sham", "greedy/sham"}),
+        ("sham", {"sham", "greedy/sham"}),
+    ],
 )
 def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated: set[str]) -> None:
     (tmp_path / "out").mkdir()
@@ -336,6 +339,7 @@ def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated
     (place.root / deleted / NAME).unlink()
     claim(place, PLAN)
     assert official_folder(place.final).exists() == place.final.exists()
+    assert not (place.sham.root / NAME).exists()  # it has to match the cycle that is chosen now
     assert {name for name in names if not (place.root / f"{name}.json").exists()} == outdated
 
 
