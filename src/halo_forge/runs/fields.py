@@ -245,7 +245,8 @@ def check_trackers(names: object) -> tuple[str, ...]:
     for name in requested:
         if name not in TRACKERS:
             raise UserError(f"--track {name}: there is no such tracker; write one of {', '.join(TRACKERS)}")
-    if missing := [name for name in requested if find_spec(name) is None]:
+    # A tracker's folder of logs, such as ./wandb, is found too, but as a namespace package without an origin.
+    if missing := [name for name in requested if getattr(find_spec(name), "origin", None) is None]:
         install = pip_install(f"halo-forge[{','.join(missing)}]")
         raise UserError(f"--track {missing[0]}: not installed; run: {install}, or leave it out")
     return requested

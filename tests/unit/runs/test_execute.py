@@ -6,6 +6,7 @@ import hashlib
 import platform
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -152,7 +153,7 @@ def test_other_sampling_needs_fresh_and_other_tests_need_rejudge() -> None:
 
 
 def test_a_failing_model_leaves_a_result_with_missing_samples(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: name)
+    monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: SimpleNamespace(origin=name))
     write_answers(a=[NO_CODE])
     result, events = run(track="mlflow,wandb", tries=2)
     assert (passes(result)["a"], result.missing) == ((2, 0), 2)
@@ -227,7 +228,7 @@ def test_a_tracker_gets_a_result_once(monkeypatch: pytest.MonkeyPatch) -> None:
         return reasons.pop(0)
 
     monkeypatch.setattr(publish, "post", post)
-    monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: name)
+    monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: SimpleNamespace(origin=name))
     write_answers(a=[NO_CODE], b=[NO_CODE])
     sessions = [run(track="mlflow")[1] for _ in range(3)]
     run_id = read_lines("r.trackers.jsonl")[0]["run"]

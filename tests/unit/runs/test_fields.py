@@ -68,11 +68,18 @@ def test_a_day_may_be_a_date() -> None:
 
 
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fields, "find_spec", {"mlflow": "installed"}.get)
+    monkeypatch.setattr(fields, "find_spec", {"mlflow": SimpleNamespace(origin="mlflow.py")}.get)
     assert fields.check_trackers("mlflow, mlflow") == ("mlflow",)
     assert refusal(fields.check_trackers, ["mlflow", "wandb", "trackio"]) == (
         f"--track wandb: not installed; run: {pip_install('halo-forge[wandb,trackio]')}, or leave it out"
     )
+
+
+def test_a_folder_of_logs_is_no_installed_tracker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "tracker_logs").mkdir()
+    monkeypatch.syspath_prepend(tmp_path)  # as the current folder is in a notebook
+    monkeypatch.setattr(fields, "TRACKERS", ("tracker_logs",))
+    assert refusal(fields.check_trackers, "tracker_logs").startswith("--track tracker_logs: not installed")
 
 
 def test_a_range_includes_its_ends() -> None:

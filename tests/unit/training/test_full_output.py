@@ -67,7 +67,7 @@ def test_the_end_of_a_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
 ) -> None:
     logged: list[TrackerRecord] = []
-    monkeypatch.setattr(fields, "find_spec", lambda name: name)
+    monkeypatch.setattr(fields, "find_spec", lambda name: SimpleNamespace(origin=name))
     monkeypatch.setattr(publish, "post", lambda tracker, record, cancel: logged.append(record))
     monkeypatch.chdir(tmp_path)
     run_raft(request(tmp_path / "out", html="page.html", track=["wandb"]))
@@ -86,7 +86,7 @@ def test_the_end_of_a_run(
 def test_a_tracker_that_fails_is_a_note(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
 ) -> None:
-    monkeypatch.setattr(fields, "find_spec", lambda name: name)
+    monkeypatch.setattr(fields, "find_spec", lambda name: SimpleNamespace(origin=name))
     monkeypatch.setattr(publish, "post", lambda *_: "no route")
     run_raft(request(tmp_path / "out", track=["wandb"]))
     assert "wandb: not logged: no route" in capsys.readouterr().err
