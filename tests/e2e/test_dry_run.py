@@ -114,6 +114,17 @@ def test_models_and_environments_are_named_and_not_fetched(
     assert not [path for name in ("*.gguf", "clone-*", "environment-*") for path in top.rglob(name)]
 
 
+def test_episodes_need_their_downloads_here_even_if_servers_judge(
+    halo: CommandLine, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    top = tmp_path_factory.mktemp("caches")
+    halo.write("set.jsonl", Shapes.make(top / "clones").record(environment="dependencies: [python=3.9.20]"))
+    with serving() as server:
+        command, env = (*RUN, "-m", server.url, "--cluster", server.url), {"XDG_CACHE_HOME": str(top / "cache")}
+        assert dry(halo, *command, env=env)[0]["runs"][0]["downloads"]
+        assert not dry(halo, *command, "--no-agent", env=env)[0]["runs"][0]["downloads"]
+
+
 def test_it_says_why_problems_are_left_out(ready: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
     shapes = Shapes.make(tmp_path_factory.mktemp("clones"))
     pins = "dependencies: [python=3.9.20]"

@@ -14,15 +14,12 @@ from pathlib import Path
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.models.registry import find_model
 from halo_forge.runs.child import call_in_child
-from halo_forge.runs.dry_run import check_and_plan, check_outputs
+from halo_forge.runs.dry_run import check_and_plan, check_outputs, check_stored_problems_and_verdicts
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.from_model import FromModel
-from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
-from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.spec import JudgingSettings, RunSpec
-from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
 from halo_forge.types.plan import DryRun, Precision, RunPlan
@@ -94,22 +91,13 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     check_outputs(spec, output, chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
                     sampling = source.check()
-                    _check_stored_problems_and_verdicts(spec, output, judging)
+                    check_stored_problems_and_verdicts(spec, output, judging)
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, judging, sampling)
                 by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
     least_precise = (max(group, key=lambda one: one.smallest_difference or math.inf) for group in precisions.values())
     return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(least_precise)), digests)
-
-
-def _check_stored_problems_and_verdicts(spec: RunSpec, output: Path, judging: Judging) -> None:
-    """Raise if the stored run has other problems or judging. The model is not open, so its settings count as equal."""
-    if spec.fresh or not (stored := started_run(RunFiles.of(output))):
-        return
-    generation = {"model": stored.get("model"), "sampling": stored.get("sampling")}
-    requested = stored_settings(generation | judging.identity(), judging.problems)
-    Resumption(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
