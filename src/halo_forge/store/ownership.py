@@ -82,6 +82,9 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
 
         if (other := declared.setdefault(real_path, output)) is not output:
             raise StoreError(f"{output.option} and {other.option} would both write {shown}; {advice}")
+        for outer in filter(None, map(declared.get, real_path.parents)):
+            if not outer.is_folder:
+                raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; {advice}")
         if (obstacle := output.obstacle()) is not None:
             is_movable = output.path.is_file() or output.path.is_dir()  # and not a device, such as /dev/null
             raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}{advice}")
