@@ -90,7 +90,7 @@ def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list
         if isinstance(old, dict) and isinstance(new, dict) and (old or new):
             changes += [f"{name}.{change}" for change in differences(old, new)]
         elif not _json_equal(*values):
-            texts = ["absent" if value is _ABSENT else json.dumps(value) for value in values]
+            texts = list(map(_show, values))
             there, now = (excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts)
             changes.append(f"{name}: {there} there, {now} now")
     return changes
@@ -109,6 +109,11 @@ def read_identity(files: RunFiles) -> JSONObject | None:
     raise StoreError(
         f"{files.run} is damaged or not a run's file; move it and start over with --fresh, or choose another --output"
     )
+
+
+def _show(value: Any) -> str:
+    text = "absent" if value is _ABSENT else json.dumps(value, ensure_ascii=False)
+    return text if text.isprintable() else json.dumps(value)
 
 
 def _json_equal(a: Any, b: Any) -> bool:

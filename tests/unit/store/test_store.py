@@ -249,6 +249,8 @@ def test_a_setting_with_settings_of_its_own_is_not_called_absent(empty: object) 
     [
         ("tabs", "spaces", f'…{"x" * 40}tabs" there, …{"x" * 40}spaces" now'),
         ("", "\n", f'…{"x" * 40}" there, …{"x" * 40}\\n" now'),
+        ("код", "代码", f'…{"x" * 40}код" there, …{"x" * 40}代码" now'),
+        ("\xa0", "\udcff", f'…{"x" * 38}\\u00a0" there, …{"x" * 38}\\udcff" now'),
         ("a" * 99, "b" * 99, f"…{'x' * 40}{'a' * 40}… there, …{'x' * 40}{'b' * 40}… now"),
     ],
 )
