@@ -196,7 +196,7 @@ def _is_listed_as_locked(file: os.stat_result) -> bool:
 def atomic_write(
     path: Path, chunks: Iterable[bytes], *, locks: ExitStack | None = None, copy_of: Path | None = None
 ) -> None:
-    """Replace the content of `path` atomically: a reader finds either the old or the new content, complete.
+    """Replace the file `path`, or a symbolic link there, atomically: a reader finds the old or the new content, whole.
 
     With `locks`, the new file is locked before another process can find it, and until that stack is closed. It gets
     the permissions of `copy_of`, or else of the file that it replaces.
