@@ -104,10 +104,14 @@ def decide(
         if question.is_over(evidence[-1]):
             break
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
+
+    def settles(low: float, high: float) -> bool:  # with more problems too, the interval includes the difference
+        return question.is_settled(min(low, evidence[-1].difference), max(high, evidence[-1].difference))
+
     more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
         gaps = group_means(score_gaps(candidate, baseline, 1), groups)
-        more_problems = margin.more_problems(gaps, len(problem_ids), question.is_settled, planned[-1].alpha)
+        more_problems = margin.more_problems(gaps, len(problem_ids), settles, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     if settings.fresh:

@@ -159,6 +159,18 @@ def test_the_problems_of_a_group_count_as_one_observation(monkeypatch: pytest.Mo
     )
 
 
+def test_more_problems_are_not_advised_if_a_large_group_keeps_the_question_open(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The groups' mean is -8 points, inside the margin, but the interval always includes the problems' -40."""
+    others = [f"p{number}" for number in range(12)]
+    write_models([*IDS, *others])
+    write_answers("good.jsonl", **dict.fromkeys(IDS, (RIGHT,)), **dict.fromkeys(others, (NO_CODE,)))
+    change_problems(monkeypatch, **{name: {"group": "g"} for name in IDS})
+    decision, _ = decided(GOOD, BAD, max_samples=1, require="no-worse", margin=20)
+    assert (decision.finding, decision.more_problems) == (Conclusion.UNDECIDED, None)
+
+
 def test_rejudging_also_covers_the_problems_of_later_looks() -> None:
     ids = [f"p{number}" for number in range(44)]
     write_models(ids)
