@@ -95,7 +95,7 @@ def decide(
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
             results.append(_save_with_looks(result, role, question, planned, number))
-            _check_complete(result, look)
+            _check_complete(result)
         problem_ids = _comparable_problems(results)
         scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
         baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
@@ -352,13 +352,13 @@ def _save_with_looks(result: Result, role: str, question: Question, planned: Seq
     return result
 
 
-def _check_complete(result: Result, look: Look) -> None:
+def _check_complete(result: Result) -> None:
     """Raise `EngineError` if samples for an interim analysis are missing, or too many could not be judged.
 
     Missing samples would bias the decision, because the longest answers finish last.
     """
-    expected = look.problems * look.samples
-    if result.total_missing or (expected - result.total_unscored) / expected < _MIN_JUDGED_SHARE:
+    expected = result.samples.total + result.unscored + result.missing  # without problems that exceed the context
+    if result.total_missing or expected - result.total_unscored < _MIN_JUDGED_SHARE * expected:
         lacking = result.total_missing + result.total_unscored
         raise EngineError(
             f"no decision: {lacking} of {expected} samples of {result.name} have no "

@@ -8,6 +8,7 @@ import re
 import shutil
 import threading
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,10 +19,12 @@ from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import EngineError, TooFewProblems, UserError
+from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
@@ -348,6 +351,15 @@ def test_the_default_folder_may_be_named_like_a_result() -> None:
     shutil.copy("p.jsonl", "q.json.jsonl")
     plan = plan_decision([BAD, GOOD], "q.json.jsonl", options(), Events(), threading.Event())
     assert plan.runs[0].output == "results/decide-bad-vs-good-q.json/bad.json"
+
+
+def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    too_long = [f"p{number}" for number in range(10)]
+    change_problems(monkeypatch, **{name: {"prompt_tokens": 9000} for name in too_long})
+    write_lines("p.jsonl", [*map(problem, [*too_long, "a"]), problem("b", **UNJUDGEABLE)])
+    monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=4096))
+    write_answers("good.jsonl", a=[RIGHT], b=[RIGHT])
+    assert refusal(decided, GOOD, BAD, kind=EngineError).startswith("no decision: 1 of 2 samples of good have")
 
 
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
