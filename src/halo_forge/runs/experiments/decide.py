@@ -314,6 +314,8 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
         if isinstance(side, StoredResult) and side.samples_each < limit:
             limit = side.samples_each
             listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
+    if settings.sampling == "model" and "temperature" not in settings.chosen_sampling():
+        return limit  # the temperatures are not known before the models are opened
     is_greedy = settings.sampling_settings().temperature == 0  # all samples would be the same
     return 1 if is_greedy else limit
 

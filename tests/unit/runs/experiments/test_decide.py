@@ -26,7 +26,7 @@ from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
-from halo_forge.runs.experiments.decide import decide, plan_decision
+from halo_forge.runs.experiments.decide import _max_samples, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import smallest_difference
@@ -293,6 +293,11 @@ def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], mo
     assert ([(one.title, one.samples) for one in greedy.runs], greedy.notes) == ([("bad-a", 7), ("bad-b", 7)], ())
     assert [one.title for one in planned(BAD, GOOD, model_name=["x", "decision"]).runs] == ["x-a", "decision-b"]
     assert files_in() == before
+
+
+def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
+    choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
+    assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
 
 
 def test_the_same_model_on_two_servers_is_named_by_their_addresses() -> None:
