@@ -23,8 +23,9 @@ from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
-from halo_forge.runs.identity import FORMAT, problem_hashes, stored_hashes
+from halo_forge.runs.identity import problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import OLD_VERDICTS_NOTE
@@ -126,8 +127,9 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
             identity = read_identity(run) or {}
-            # Resuming checks everything else, but only the prompts of the first look. Older formats have other hashes.
-            stored = stored_hashes(identity)["prompts"] if identity.get("format") == FORMAT else {}
+            # Resuming checks everything else, but only the prompts of the first look.
+            older = earlier_problems(run, identity, problems, spec)
+            stored = (older.hashes if older and older.hashes else stored_hashes(identity))["prompts"]
             has_same_prompts = all(stored[key] == prompts[key] for key in stored.keys() & prompts)
             if identity and run.samples.is_file() and has_same_prompts:
                 runs.append(run)

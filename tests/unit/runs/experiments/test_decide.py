@@ -352,6 +352,14 @@ def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: 
     assert "note: results/bad-p.json has other weights or settings, and is not used" in events.notes
 
 
+def test_a_run_of_an_earlier_format_is_reused_only_if_no_prompt_has_changed() -> None:
+    run(model=BAD, samples=1, output=None)
+    write_lines("results/bad-p.run.json", [read_json("results/bad-p.run.json") | {"format": 5}])
+    assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
+    write_lines("p.jsonl", [*map(problem, IDS[:-1]), problem(IDS[-1], prompt="Say something else.")])
+    assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
+
+
 def test_the_default_folder_may_be_named_like_a_result() -> None:
     shutil.copy("p.jsonl", "q.json.jsonl")
     plan = plan_decision([BAD, GOOD], "q.json.jsonl", options(), Events(), threading.Event())
