@@ -71,7 +71,7 @@ class Suite:
         return replace(self, shared=self.shared | given)
 
     def cell(self, model: str, benchmark: str) -> dict[str, Any]:
-        """The settings of one model on one benchmark."""
+        """The settings of one model on one benchmark. The name of a model's entry overrides a shared ``model_name``."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
         output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
@@ -190,6 +190,8 @@ def _parse_table(
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
+        if value is None and name in ("model_name", *_SUITE_KEYS):  # in a dict, as for the keywords of `run`
+            continue
         expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
         settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
     return settings

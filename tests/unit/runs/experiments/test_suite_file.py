@@ -133,6 +133,12 @@ def test_the_default_name_of_a_model(entry: dict[str, object], name: str) -> Non
     assert list(read_suite({"models": [entry]}).models) == [name]
 
 
+def test_none_is_no_name_and_no_path() -> None:
+    content = {"models": [{"model": "a.gguf", "model_name": None}], "prompts": "demo", "output": None, "html": None}
+    (run,) = read_suite(content).specs().values()
+    assert (run.model_name, run.output) == ("a", "results/suite/demo/a.json")
+
+
 def test_only_a_bare_address_is_named_by_its_server() -> None:
     entries = [
         "http://a/v1",
