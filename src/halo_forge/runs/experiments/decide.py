@@ -95,7 +95,7 @@ def decide(
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
             results.append(_save_with_looks(result, role, question, planned, number))
-            _check_complete(result, look)
+            _check_complete(result)
         problem_ids = _comparable_problems(results)
         scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
         baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
@@ -104,10 +104,14 @@ def decide(
         if question.is_over(evidence[-1]):
             break
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
+
+    def settles(low: float, high: float) -> bool:  # with more problems too, the interval includes the difference
+        return question.is_settled(min(low, evidence[-1].difference), max(high, evidence[-1].difference))
+
     more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
         gaps = group_means(score_gaps(candidate, baseline, 1), groups)
-        more_problems = margin.more_problems(gaps, len(problem_ids), question.is_settled, planned[-1].alpha)
+        more_problems = margin.more_problems(gaps, len(problem_ids), settles, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     if settings.fresh:
@@ -310,6 +314,8 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
         if isinstance(side, StoredResult) and side.samples_each < limit:
             limit = side.samples_each
             listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
+    if settings.sampling == "model" and "temperature" not in settings.chosen_sampling():
+        return limit  # the temperatures are not known before the models are opened
     is_greedy = settings.sampling_settings().temperature == 0  # all samples would be the same
     return 1 if is_greedy else limit
 
@@ -348,13 +354,13 @@ def _save_with_looks(result: Result, role: str, question: Question, planned: Seq
     return result
 
 
-def _check_complete(result: Result, look: Look) -> None:
+def _check_complete(result: Result) -> None:
     """Raise `EngineError` if samples for an interim analysis are missing, or too many could not be judged.
 
     Missing samples would bias the decision, because the longest answers finish last.
     """
-    expected = look.problems * look.samples
-    if result.total_missing or (expected - result.total_unscored) / expected < _MIN_JUDGED_SHARE:
+    expected = result.samples.total + result.unscored + result.missing  # without problems that exceed the context
+    if result.total_missing or expected - result.total_unscored < _MIN_JUDGED_SHARE * expected:
         lacking = result.total_missing + result.total_unscored
         raise EngineError(
             f"no decision: {lacking} of {expected} samples of {result.name} have no "

@@ -8,6 +8,7 @@ import re
 import shutil
 import threading
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,12 +19,14 @@ from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import EngineError, TooFewProblems, UserError
+from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
-from halo_forge.runs.experiments.decide import decide, plan_decision
+from halo_forge.runs.experiments.decide import _max_samples, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import smallest_difference
@@ -159,6 +162,18 @@ def test_the_problems_of_a_group_count_as_one_observation(monkeypatch: pytest.Mo
     )
 
 
+def test_more_problems_are_not_advised_if_a_large_group_keeps_the_question_open(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The groups' mean is -8 points, inside the margin, but the interval always includes the problems' -40."""
+    others = [f"p{number}" for number in range(12)]
+    write_models([*IDS, *others])
+    write_answers("good.jsonl", **dict.fromkeys(IDS, (RIGHT,)), **dict.fromkeys(others, (NO_CODE,)))
+    change_problems(monkeypatch, **{name: {"group": "g"} for name in IDS})
+    decision, _ = decided(GOOD, BAD, max_samples=1, require="no-worse", margin=20)
+    assert (decision.finding, decision.more_problems) == (Conclusion.UNDECIDED, None)
+
+
 def test_rejudging_also_covers_the_problems_of_later_looks() -> None:
     ids = [f"p{number}" for number in range(44)]
     write_models(ids)
@@ -280,6 +295,11 @@ def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], mo
     assert files_in() == before
 
 
+def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
+    choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
+    assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
+
+
 def test_the_same_model_on_two_servers_is_named_by_their_addresses() -> None:
     with serving() as first, serving() as second:
         plan = planned(f"{first.url}#tiny", f"{second.url}#tiny")
@@ -332,10 +352,27 @@ def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: 
     assert "note: results/bad-p.json has other weights or settings, and is not used" in events.notes
 
 
+def test_a_run_of_an_earlier_format_is_reused_only_if_no_prompt_has_changed() -> None:
+    run(model=BAD, samples=1, output=None)
+    write_lines("results/bad-p.run.json", [read_json("results/bad-p.run.json") | {"format": 5}])
+    assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
+    write_lines("p.jsonl", [*map(problem, IDS[:-1]), problem(IDS[-1], prompt="Say something else.")])
+    assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
+
+
 def test_the_default_folder_may_be_named_like_a_result() -> None:
     shutil.copy("p.jsonl", "q.json.jsonl")
     plan = plan_decision([BAD, GOOD], "q.json.jsonl", options(), Events(), threading.Event())
     assert plan.runs[0].output == "results/decide-bad-vs-good-q.json/bad.json"
+
+
+def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    too_long = [f"p{number}" for number in range(10)]
+    change_problems(monkeypatch, **{name: {"prompt_tokens": 9000} for name in too_long})
+    write_lines("p.jsonl", [*map(problem, [*too_long, "a"]), problem("b", **UNJUDGEABLE)])
+    monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=4096))
+    write_answers("good.jsonl", a=[RIGHT], b=[RIGHT])
+    assert refusal(decided, GOOD, BAD, kind=EngineError).startswith("no decision: 1 of 2 samples of good have")
 
 
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
