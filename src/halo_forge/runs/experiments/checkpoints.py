@@ -71,8 +71,8 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
         raise ModelError(f"there is no folder {quote_path(str(folder))}; give the trainer's output folder")
     found = [path for path in folder.glob("checkpoint-*") if step_of(path) is not None and path.is_dir()]
     if not (checkpoints := sorted(found, key=lambda path: step_of(path) or 0)):
-        runs = sorted(path.parent for path in folder.glob("*/checkpoint-*[0-9]"))  # ms-swift has a folder per run
-        advice = f"give a run's folder, such as {runs[-1]}" if runs else "give the trainer's output folder"
+        runs = [path.parent for path in folder.glob("*/checkpoint-*") if step_of(path)]  # ms-swift has a folder per run
+        advice = f"give a run's folder, such as {max(runs)}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:
             advice = f"give the folder above it, or measure it alone with benchmark run --model {folder}"
         raise ModelError(f"there is no checkpoint-N in {quote_path(str(folder))}; {advice}")
@@ -96,8 +96,8 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: List
     run = Path([*suite.models.values()][-1]["model"]).parent
     kept = []
     for file in Path(latest.path).parent.glob("checkpoint-*.json"):
-        if step_of(Path(file.stem)) is None or (run / file.stem).exists():
-            continue
+        if step_of(Path(file.stem)) is None or file.stem in suite.models or (run / file.stem).exists():
+            continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()

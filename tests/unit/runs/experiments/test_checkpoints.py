@@ -58,6 +58,7 @@ def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
 def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
     checkpoint(1)
     stored("checkpoint-1", "out/checkpoint-1")  # results/ is no run's folder
+    Path("results/checkpoint-1.json.old-1").touch()  # as after --fresh
     with pytest.raises(ModelError, match=hint):
         as_suite(Path(folder), None, {"prompts": "demo"}, print)
 
@@ -111,6 +112,14 @@ def test_the_order_of_steps_holds_if_the_base_is_a_checkpoint_too() -> None:
     base = stored("base", "sft/checkpoint-500")
     kept, deleted = (stored(name, f"out/{name}") for name in ("checkpoint-20", "checkpoint-10"))
     assert _by_step([base, kept, deleted]) == [base, deleted, kept]
+
+
+def test_a_checkpoint_that_is_deleted_during_the_measurement_is_not_added_twice() -> None:
+    first, _ = checkpoint(10), checkpoint(20)
+    suite = as_suite(Path("out"), None, {"prompts": "demo"}, print)
+    stored("checkpoint-10", "out/checkpoint-10")
+    shutil.rmtree(first)
+    assert _of_deleted_checkpoints(suite, stored("checkpoint-20", "out/checkpoint-20"), 1, print) == []
 
 
 @pytest.mark.parametrize(("k", "names"), [(1, ["checkpoint-10"]), (5, [])])
