@@ -111,7 +111,7 @@ class RunStore:
             reconcile: decides whether the stored run matches `identity`, and returns the run's new identity.
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
-            retry_refused: generate the samples again that a server refused.
+            retry_refused: generate the samples again that a server refused. The time that they took is not kept.
             continues: selects the episodes to continue under the new identity (a higher step limit). The old result and
                 its samples are kept in a backup.
 
