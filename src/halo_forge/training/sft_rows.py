@@ -146,7 +146,7 @@ class Row:
             return self._take("prompt")
         if not names and "prompt" in self.unread:
             names = ["prompt"]
-        elif not names and answer is not None and not _is_answered_in(self._text, str(answer)):
+        elif not names and answer is not None and not _is_answered_in(self._text, str(answer).strip()):
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
         names += self._present(_DETAILS)
         if len(names) == 1:
