@@ -83,7 +83,8 @@ class Row:
         else:
             answer = self._answer()
             question = self._question(answer)
-            if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
+            is_asked_in_text = all(line in self._text for line in str(question).splitlines())
+            if "text" in self.unread and (question is None or (answer is None and is_asked_in_text)):
                 return {"text": self._take("text")}
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
