@@ -50,6 +50,7 @@ from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
 from halo_forge.training.sft_rows import (
     COLUMNS,
+    NAME_COLUMNS,
     TURN_START,
     Columns,
     Row,
@@ -64,7 +65,6 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
-_NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 
 
 class _UnusableRow(Exception):
@@ -252,7 +252,7 @@ class _Reader:
             all_encoded.notes.append(f"note: {pluralise(bad_rows, 'row')} marked as bad, and left out")
         if unread:
             names = ", ".join(map(quote, unread.values()))
-            all_encoded.notes.append(f"note: these columns are not read: {names}; to use them, {_NAME_COLUMNS}")
+            all_encoded.notes.append(f"note: these columns are not read: {names}; to use them, {NAME_COLUMNS}")
         return all_encoded
 
     def _encode(self, row: Row, record: Record) -> Encoded:
@@ -276,7 +276,7 @@ class _Reader:
             name = (self.columns.prompt if name == "prompt" else self.columns.answer)[0]
             advice = "fill it, or leave the row out"
         elif value is None and row.unread:
-            advice = f"to use {', '.join(map(quote, row.unread.values()))}, {_NAME_COLUMNS}"
+            advice = f"to use {', '.join(map(quote, row.unread.values()))}, {NAME_COLUMNS}"
         return f"{quote(name)} is {'missing' if value is None else 'empty'}; {advice}"
 
     def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:

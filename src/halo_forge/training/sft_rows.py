@@ -33,6 +33,7 @@ _CHATML_TURN = re.compile(r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
+NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
     r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
@@ -79,7 +80,10 @@ class Row:
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
-            return self._conversation(parse_if_json(self._take(names[0]) or []))
+            messages = parse_if_json(self._take(names[0]) or [])
+            if not isinstance(messages, list):  # such as the conversation's id
+                raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
+            return self._conversation(messages)
         else:
             answer = self._answer()
             question = self._question(answer)
@@ -153,12 +157,10 @@ class Row:
         if len(names) == 1:
             return self._take(names[0])
         if other := next((name for name in names if not isinstance(self._cells[name], str)), None):
-            raise UnreadableRow(f"'{other}' is no text; give --prompt-columns and --answer-columns")
+            raise UnreadableRow(f"'{other}' is no text; {NAME_COLUMNS}")
         return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._cells.get("prompt")
 
-    def _conversation(self, turns: Any) -> JSONObject:
-        if not isinstance(turns, list):
-            return {"messages": turns}
+    def _conversation(self, turns: list[Any]) -> JSONObject:
         messages = list(map(_message, turns))
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
