@@ -4,7 +4,8 @@ The loss covers each answer, after the prompt that the model would get for it. A
 previous prompt and its answer, both answers share one sequence. If the template rewrites earlier turns, for example to
 remove their thinking, a new sequence starts at that point.
 
-Limits: a tokenizer without a template (Mistral's own) takes only text, and gets a sequence for each answer.
+Limits: a tokenizer without a template (Mistral's own) takes only text, and gets a sequence for each answer. A template
+may strip the indentation of an answer's first line.
 """
 
 from __future__ import annotations
