@@ -29,10 +29,11 @@ _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_corre
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
-_CHATML_TURN = re.compile(r"<\|im_start\|>(\w+)\r?\n(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
+_CHATML_TURN = re.compile(r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 
+NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
     r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
@@ -79,11 +80,15 @@ class Row:
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
-            return self._conversation(parse_if_json(self._take(names[0]) or []))
+            messages = parse_if_json(self._take(names[0]) or [])
+            if not isinstance(messages, list):  # such as the conversation's id
+                raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
+            return self._conversation(messages)
         else:
             answer = self._answer()
             question = self._question(answer)
-            if "text" in self.unread and (question is None or (answer is None and str(question) in self._text)):
+            is_asked_in_text = all(line in self._text for line in str(question).splitlines())
+            if "text" in self.unread and (question is None or (answer is None and is_asked_in_text)):
                 return {"text": self._take("text")}
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
@@ -146,18 +151,16 @@ class Row:
             return self._take("prompt")
         if not names and "prompt" in self.unread:
             names = ["prompt"]
-        elif not names and answer is not None and not _is_answered_in(self._text, str(answer)):
+        elif not names and answer is not None and not _is_answered_in(self._text, str(answer).strip()):
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
         names += self._present(_DETAILS)
         if len(names) == 1:
             return self._take(names[0])
         if other := next((name for name in names if not isinstance(self._cells[name], str)), None):
-            raise UnreadableRow(f"'{other}' is no text; give --prompt-columns and --answer-columns")
+            raise UnreadableRow(f"'{other}' is no text; {NAME_COLUMNS}")
         return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._cells.get("prompt")
 
-    def _conversation(self, turns: Any) -> JSONObject:
-        if not isinstance(turns, list):
-            return {"messages": turns}
+    def _conversation(self, turns: list[Any]) -> JSONObject:
         messages = list(map(_message, turns))
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
         if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
