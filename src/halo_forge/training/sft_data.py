@@ -286,8 +286,7 @@ class _Reader:
             tokens = self.tokenizer.encode_answer(prompt)
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
-            lacks_line_break = prompt.endswith("<|im_start|>assistant") and not completion.startswith(("\n", "\r\n"))
-            if messages := chatml_messages(prompt + ("\n" if lacks_line_break else "") + completion):
+            if messages := chatml_messages(prompt + completion):
                 turns = continued(messages[: prompt.count("<|im_end|>")], messages)
             return self._conversation(replace(record, data={"messages": turns}))
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[Fingerprint.of_text(prompt)])

@@ -170,7 +170,6 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"text": f"q {'a' * 21} why", "code": "a" * 21}, [("q", f" {'a' * 21} why|")]),
         ({"text": "q: x = 1", "code": "x = 1\n"}, [("q", ": x = 1|")]),
         ({"instruction": "q", "input": "i\n", "text": "q, i: a"}, [("q", ", i: a|")]),
-        ({"prompt": chatml(TURNS[1]) + "<|im_start|>assistant", "completion": "a\nb"}, [("[u:q]", "a\nb|")]),
         ({"title": "t", "description": "q", "solution": "a"}, [("[u:t\n\nq]", "a|")]),
         ({"title": "t", "description": "q", "answer": "No"}, [("[u:t\n\nq]", "No|")]),
         ({"question": "q", "gold_sql": "a"}, [("[u:q]", "a|")]),
