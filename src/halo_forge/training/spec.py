@@ -102,6 +102,8 @@ class LoraSettings(Settings, frozen=True):
 
     @model_validator(mode="after")
     def _can_be_trained(self) -> Self:
+        if getattr(self, "output", None) == "":  # as from a shell variable that is not set
+            raise UserError("--output is empty; name a folder, or leave it out")
         if self.batch_size % self.train_gpus:
             raise UserError(
                 f"--batch-size {self.batch_size} cannot be shared by {self.train_gpus} GPUs; give a multiple of that"

@@ -26,7 +26,7 @@ from halo_forge.training.sft import (
     _refuse_other_settings,
     _refuse_other_uses,
 )
-from halo_forge.training.spec import SftSpec, weight_type
+from halo_forge.training.spec import RaftSpec, SftSpec, weight_type
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import ignore
 
@@ -69,6 +69,13 @@ def test_a_wrong_number(name: str, value: Any, says: str) -> None:
         SftSpec(**PLAIN, **{name: value})
     assert str(caught.value).startswith(says)
     assert "\n" not in str(caught.value)
+
+
+def test_an_empty_output_is_not_the_current_folder() -> None:
+    with pytest.raises(UserError, match="--output is empty"):
+        SftSpec(**PLAIN, output="")
+    with pytest.raises(UserError, match="--output is empty"):
+        RaftSpec(model="m", prompts="p", output="")
 
 
 def test_no_gpus() -> None:

@@ -329,8 +329,6 @@ def _separate_training_set(spec: _Spec) -> str | None:
 
 
 def _output(spec: _Spec, model_name: str) -> Path:
-    if spec.output == "":  # as from a shell variable that is not set
-        raise UserError("--output is empty; name a folder, or leave it out")
     if spec.output is not None:
         return Path(spec.output)
     if isinstance(spec, RaftSpec):
