@@ -71,6 +71,8 @@ def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) ->
         advice = "take one of each pair out"
         if is_one_set or not overlap((*parts.train, *parts.dev), parts.test):  # the dev set is a part of one set too
             advice += ", or give such problems the same 'concept'"
+        elif train_id == test_id:  # as if one file is given twice
+            advice += ", or leave --train-prompts out, so that --prompts is split"
         raise ProblemFileError(f"problem {example} ({pluralise(len(pairs), 'such problem')}); {advice}")
     listener(Note(f"note: {pluralise(len(pairs), 'duplicate is', 'duplicates are')} left out: {example}"))
     return replace(parts, train=train, dev=dev)

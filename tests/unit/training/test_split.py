@@ -96,6 +96,12 @@ def test_an_overlap_is_refused_in_one_line() -> None:
     assert "\n" not in said
 
 
+def test_one_set_for_training_and_testing_gets_the_advice_to_split_it() -> None:
+    problems = tuple(asked("Print it.", "Sort it."))
+    with pytest.raises(ProblemFileError, match="leave --train-prompts out"):
+        without_duplicates(Split(problems, (), problems), ignore, is_one_set=False)
+
+
 @pytest.mark.parametrize("found", [asked("Print 1.", "Print 2.", "Print 3."), asked("Print 1.")])
 def test_too_few_concepts(found: list[Problem]) -> None:
     with pytest.raises(ProblemFileError, match=r"of 1 concept cannot be split .* --train-prompts"):
