@@ -63,9 +63,10 @@ def shown_tests_warning(problems: Sequence[Problem]) -> str | None:
     count = sum(map(shows_all_tests, problems))
     if not count or count < _MOST * len(problems):
         return None
+    show = "shows all its tests or has" if count == 1 else "show all their tests or have"
     return (
-        f"warning: {count} of {pluralise(len(problems), 'problem')} show all their tests or have no input, so training "
-        "on them can teach a model to repeat the expected values; prefer a set with hidden tests"
+        f"warning: {count} of {pluralise(len(problems), 'problem')} {show} no input, so training on such problems "
+        "can teach a model to repeat the expected values; prefer a set with hidden tests"
     )
 
 

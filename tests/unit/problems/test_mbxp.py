@@ -63,6 +63,9 @@ def test_a_table_of_the_tests_values_is_found(answer: str, is_lookup: bool) -> N
 
 def test_a_set_without_input_gets_a_warning() -> None:
     assert "183 of 183 problems" in shown_tests_warning(load_problems("demo-train").problems)
+    assert "1 of 1 problem shows all its tests or has no input" in shown_tests_warning(
+        load_problems("demo", 1).problems
+    )
     assert shown_tests_warning(load_problems("humaneval").problems) is None
 
 
