@@ -56,13 +56,12 @@ def reward(verdict: Verdict) -> float:
             return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
-_SPACE = re.compile(r"\s")
 _DIGIT_SEPARATOR = re.compile(r"(?<=[\da-f])'(?=[\da-f]{2})", re.IGNORECASE)  # in 1'000, but not in u8'1'
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
-    """The normalised program of an answer; ``None`` if it contains no code."""
+    """The normalised program of an answer; ``None`` if it contains no code. PHP's ``#`` comments count as code."""
     if sample.form is SampleForm.PATCH:
         return sample.text.strip() or None
     if problem.is_tree:
@@ -101,13 +100,9 @@ def _without_comments(code: str, language: Language) -> str:
         end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
         is_escaped = code.endswith("\\", 0, opening.start())  # as in JavaScript's /https:\/\//
         is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_escaped
-        literal = code[opening.start() : end]
-        parts.append(" " if is_comment else _SPACE.sub(_escaped, literal))  # the spaces in a string count
+        literal = code[opening.start() : end].encode("unicode_escape").decode()
+        parts.append(" " if is_comment else literal.replace(" ", r"\x20"))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())
-
-
-def _escaped(space: re.Match[str]) -> str:
-    return f"\\u{ord(space[0]):04x}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -235,5 +235,5 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
 def _comparable_identity(identity: JSONObject) -> JSONObject:
     """The identity without what may differ for the same model, such as how it and the data file were typed."""
     data = {"data": None} if identity.get("data_sha256") else {}
-    model = {"model": None, "base": os.path.realpath(identity["base"])}
+    model = {"model": None, "base": os.path.realpath(identity["base"])}  # a relative path starts at the current folder
     return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}
