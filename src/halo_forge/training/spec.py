@@ -102,7 +102,7 @@ class LoraSettings(Settings, frozen=True):
 
     @model_validator(mode="after")
     def _can_be_trained(self) -> Self:
-        if dict(self).get("output") == "":  # as from a shell variable that is not set
+        if getattr(self, "output", None) == "":  # as from a shell variable that is not set
             raise UserError("--output is empty; name a folder, or leave it out")
         if self.batch_size % self.train_gpus:
             raise UserError(
