@@ -74,3 +74,17 @@ def test_an_exported_body_means_what_it_meant_to_the_judge(body: str, line: str)
 def test_a_completion_becomes_a_whole_program(language: Language, prompt: str, completion: str, ending: str) -> None:
     problem = Problem("p", prompt, language, tests="}\n", prompt_is_code=True)
     assert written(problem, completion, SampleForm.COMPLETION) == f"```{language.value}\n{prompt}{ending}\n```"
+
+
+@pytest.mark.parametrize(
+    ("completion", "ending"),
+    [
+        ("    return 1;\n  }\n}\n", "    return 1;\n  }\n}"),
+        ("    return 1;\n  }\n", "    return 1;\n  }\n}"),
+        ("    return 1;\n", "    return 1;"),  # it did not compile, and must not look right
+    ],
+)
+def test_a_method_whose_tests_have_their_own_class_gets_the_end_of_its_class(completion: str, ending: str) -> None:
+    prompt = "class P {\n  int one() {\n"
+    problem = Problem("p", prompt, Language.JAVA, tests="class Main {}\n", prompt_is_code=True)
+    assert written(problem, completion, SampleForm.COMPLETION) == f"```java\n{prompt}{ending}\n```"

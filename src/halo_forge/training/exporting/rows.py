@@ -124,6 +124,7 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
 
 
 def _completed_program(problem: Problem, completion: str) -> str:
+    """Limits: except in Python, all text after the function stays if the function may need some of it."""
     code = trim_completion(problem, without_special_tokens(completion, problem.language))
     if problem.language is Language.PYTHON and problem.tests is not None:
         # The judge repairs a body that has lost its indentation, as when a tool has stripped the text.
@@ -132,11 +133,17 @@ def _completed_program(problem: Problem, completion: str) -> str:
             if repaired is not None:
                 return ast.unparse(repaired)
     program = problem.program_of(code)
-    if not str(problem.tests).lstrip().startswith("}"):
-        return program
-    # MultiPL-E's stop sequences cut off the closing braces, because its tests start with them.
-    masked = without_literals(program, problem.language)
-    return program.rstrip() + "\n}" * (masked.count("{") - masked.count("}"))
+    unclosed = _open_braces(program, problem.language)
+    # A completion ends with its function, so its class is still open. MultiPL-E's tests close the function too.
+    is_function_closed = problem.tests is not None and unclosed < _open_braces(problem.prompt, problem.language)
+    if is_function_closed or str(problem.tests).lstrip().startswith("}"):
+        return program.rstrip() + "\n}" * unclosed
+    return program
+
+
+def _open_braces(code: str, language: Language) -> int:
+    masked = without_literals(code, language)
+    return masked.count("{") - masked.count("}")
 
 
 def _is_bare_program(problem: Problem, text: str) -> bool:
