@@ -20,6 +20,7 @@ import pytest
 
 from halo_forge.errors import TrainingError, UserError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.models.messages import Request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
@@ -179,7 +180,28 @@ def test_a_text_alone_gets_its_tokens_and_its_end(model_directory: Path, style: 
 def test_a_model_that_knows_several_ends_keeps_the_one_it_wrote(model_directory: Path) -> None:
     words = load_tokenizer(model_directory, SamplingSettings())
     for end in words.eos_token_ids:
-        assert to_example(words, ASK, Sample("p", 0, "x", token_ids=(104, end)), 1).answer == (104, end)
+        assert to_example(words, ASK, Sample("p", 0, words.token_text(104), token_ids=(104, end)), 1).answer == (
+            104,
+            end,
+        )
+
+
+@pytest.mark.parametrize("stop", [(), ("\n",)])
+def test_what_follows_a_stop_sequence_that_was_applied_late_is_not_learned(
+    model_directory: Path, stop: tuple[str, ...]
+) -> None:
+    """Token healing keeps this stop sequence from the engine, so the model writes on to its end token."""
+    settings = SamplingSettings(prompt_style=PromptStyle.COMPLETION, stop=stop)
+    words = load_tokenizer(model_directory, settings)
+    problem = Problem("p", "def f():\n", Language.PYTHON, tests="f()", entry_point="f")
+    request, written = Request(prompt_for(problem, settings), 0, 1), "\n    return 1\n    # unjudged"
+    ids = (*words.encode_answer("\n"), *words.encode_answer(written[1:]), END)  # not how the text is tokenized
+    reply = words.to_reply(request, words.encode(request.prompt), ids, written, FinishReason.STOP)
+
+    example = to_example(
+        words, problem, Sample("p", 0, reply.text, SampleForm.COMPLETION, token_ids=reply.token_ids), 1
+    )
+    assert example.answer == ((*words.encode_answer("\n    return 1"), END) if stop else ids)
 
 
 @pytest.mark.parametrize(

@@ -61,11 +61,12 @@ class Example:
 
 
 def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
-    """A sample as a training example. Its recorded tokens are used if they end with one of the model's end tokens."""
+    """A sample as a training example. Its recorded tokens are used if they are the judged text and an end token."""
     request = prompt_for(problem, tokenizer.settings)
     prompt = tokenizer.encode(request)
     ids, text = sample.token_ids, _judged_text(tokenizer, problem, sample)
-    if not ids or ids[-1] not in tokenizer.eos_token_ids or text != sample.text:
+    written = tokenizer.whole_text(prompt, (ids or ())[:-1]).lstrip()  # token healing adds white space at the start
+    if not ids or ids[-1] not in tokenizer.eos_token_ids or written != text.lstrip():
         # A sample's text repeats the thinking tag with which the chat template has ended the prompt.
         ids = _encode_answer(tokenizer, request, text.removeprefix(tokenizer.think_prefix(prompt)))
     return Example(tuple(prompt), ids, sample.problem_id, cycle, sample.index)
