@@ -6,6 +6,7 @@ and the model would then learn something that it never generated. Only the answe
 A teacher may have another vocabulary, so its text is tokenized again, with its thinking in the student's tags.
 
 Limits: answers without recorded tokens (engines ``llamacpp`` and ``openai``) are tokenized with the model's tokenizer.
+If a text has several sections of thinking, `split_thinking` returns them as one, with the tags and text between them.
 """
 
 from __future__ import annotations
