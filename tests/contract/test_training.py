@@ -193,10 +193,11 @@ def test_what_follows_a_stop_sequence_that_was_applied_late_is_not_learned(
     """Token healing keeps this stop sequence from the engine, so the model writes on to its end token."""
     settings = SamplingSettings(prompt_style=PromptStyle.COMPLETION, stop=stop)
     words = load_tokenizer(model_directory, settings)
-    problem = Problem("p", "def f():\n", Language.PYTHON, tests="f()", entry_point="f")
+    problem = Problem("p", "def f():\n", Language.PYTHON, tests="f()", prompt_is_code=True)
     request, written = Request(prompt_for(problem, settings), 0, 1), "\n    return 1\n    # unjudged"
     ids = (*words.encode_answer("\n"), *words.encode_answer(written[1:]), END)  # not how the text is tokenized
     reply = words.to_reply(request, words.encode(request.prompt), ids, written, FinishReason.STOP)
+    assert ("unjudged" in reply.text) != bool(stop)
 
     example = to_example(
         words, problem, Sample("p", 0, reply.text, SampleForm.COMPLETION, token_ids=reply.token_ids), 1
