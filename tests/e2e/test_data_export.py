@@ -125,6 +125,16 @@ def test_stored_samples_that_the_result_does_not_count_are_reported(ran: Command
     assert exported(ran, "fewer.jsonl", "raft/cycle_1")["dropped"] == {"stored, but not counted in its result": 2}
 
 
+def test_a_problem_without_any_verdict_is_not_judged_or_not_selected(halo: CommandLine) -> None:
+    halo.write("mine.jsonl", ADD, ADD | {"id": "bad", "tests": "assert add(("})
+    halo.write("answers.jsonl", *({"task_id": name, "solution": RIGHT} for name in ("add", "bad")))
+    halo("benchmark", "score", "answers.jsonl", "-p", "mine.jsonl", "-o", "scored.json")
+    assert exported(halo, "sft.jsonl", "scored.json")["dropped"] == {"not judged": 1}
+
+    (halo.directory / "ids.txt").write_text("add\n")
+    assert exported(halo, "sft.jsonl", "scored.json", "--only", "ids.txt")["dropped"] == {}
+
+
 def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:
     spec = ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl", format="kto")
     (source,) = load_sources(spec, print)
@@ -255,12 +265,17 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
         (("composed", "-o", "x.jsonl"), "composed is a problem set"),
         (("mine.jsonl", "-o", "x.jsonl"), "mine.jsonl is a problem set"),
         (("run.json", "--format", "grpo", "-o", "x.jsonl"), "run.json is a result"),
+        (("bare.json", "--format", "grpo", "-o", "x.jsonl"), "bare.json is a result"),
         (("run.problems.jsonl", "--format", "grpo", "-o", "x.jsonl"), "shortened copy"),
+        (("run.problems.jsonl", "-o", "x.jsonl"), "shortened copy"),
+        (("run.run.json", "-o", "x.jsonl"), "found no result with a judged sample"),
+        (("run.json", "-o", "new/../script.jsonl"), "exists; choose another --output, or add --overwrite"),
         (("composed", "demo-train", "--format", "grpo", "-o", "x.jsonl"), "exports one problem set"),
     ],
 )
 def test_a_mistake(ran: CommandLine, options: tuple[str, ...], says: str) -> None:
     ran.write("changed.jsonl", ADD | {"tests": "assert add(1, 1) == 2"}, NEG)
+    (ran.directory / "bare.json").write_bytes((ran.directory / "run.json").read_bytes())
     done = ran("data", "export", *options)
     assert (done.status, says in done.complaint) == (2, True), done.err
     assert not (ran.directory / "x.jsonl").exists()

@@ -14,6 +14,7 @@ from pathlib import Path
 from halo_forge.errors import UserError, pluralise, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.inputs import read_ids
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
@@ -30,6 +31,9 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
     """Write the file of `spec` atomically. Raises `UserError` for bad input, and `Cancelled` if `cancel` is set."""
     output = Path(spec.output)
     check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, spec.only])
+    for name in map(str, spec.sources):
+        if name.endswith(".problems.jsonl") and os.path.isfile(name.removesuffix(".problems.jsonl") + ".run.json"):
+            raise UserError(f"{name} is a run's shortened copy of its problems; give its result, or the set itself")
     kept, dropped, problems = Counter[str](), Counter[str](), set[str]()
 
     def counted(all_rows: Iterable[Row]) -> Iterator[bytes]:
@@ -86,10 +90,8 @@ def _rows_of_results(
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
-    if name.endswith(".json") and os.path.isfile(name.removesuffix(".json") + ".run.json"):
+    if starts_like_result(Path(name)):
         raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
-    if name.endswith(".problems.jsonl") and os.path.isfile(name.removesuffix(".problems.jsonl") + ".run.json"):
-        raise UserError(f"{name} is a run's shortened copy of its problems; give the problem set itself")
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     for note in problem_set.notes:
         listener(Note(f"note: {note}"))

@@ -112,14 +112,15 @@ class SampleIndex:
         is_cycle = files.result.name == CyclePaths(folder).samples.name and RunPaths(folder.parent).plan.exists()
         scope = Scope(problems, result.setting("samples"))
         counts = result.problems or {}
-        left_out = counts.keys() - problems.keys()
-        first_tries = (first for first in read_samples_file(files.samples) if first.sample.problem_id not in left_out)
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
-        for attempt, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
+        for attempt, judged in read_tries(files, result.feedback, result.max_tries, read_samples_file(files.samples)):
             stop_if_cancelled(cancel)
             sample = replace(judged.sample, token_ids=None)
+            if sample.problem_id not in problems and (sample.problem_id in counts or self._spec.only is not None):
+                continue  # its problem is not selected
             if not (sample.problem_id in problems if is_cycle else scope.has(sample.key)):
-                self._dropped["stored, but not counted in its result"] += 1
+                why = Dropped.NOT_JUDGED if judged.verdict.score is None else "stored, but not counted in its result"
+                self._dropped[str(why)] += 1
                 continue
             if attempt == 1 and scope.has(sample.key):
                 scores[sample.problem_id, judged.verdict.score] += 1

@@ -76,8 +76,8 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
     if not sources:
-        what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
-        raise UserError(f"the results have {what}, so there is nothing to export")
+        what = "a judged sample" if only is None else f"a judged problem of --only {spec.only}"
+        raise UserError(f"found no result with {what}, so there is nothing to export")
     return sources
 
 

@@ -33,7 +33,7 @@ def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path |
     RunFiles.of(output)  # refuses the names of a run's own files
     check_writable(output.parent, option_text)
     declare(reads=inputs, writes=[data_output(output)])
-    if os.path.exists(output) and output.stat().st_size and not overwrite:
+    if os.path.exists(real_path := os.path.realpath(output)) and os.path.getsize(real_path) and not overwrite:
         raise UserError(f"{option_text} exists; choose another --output, or add --overwrite")
     if output.name.endswith(PARQUET) and not_installed(["pyarrow"]):
         raise UserError(f"{option_text} needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
