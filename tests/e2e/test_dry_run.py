@@ -176,6 +176,19 @@ def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.engines("trl")
+@pytest.mark.parametrize("option", [("--tries", "2"), ("--agent-format", "text")], ids=["tries", "agent"])
+def test_a_teacher_is_planned_with_the_context_of_its_run(
+    halo: CommandLine, model_path: Path, option: tuple[str, str]
+) -> None:
+    halo.write("set.jsonl", *PROBLEMS)
+    shared = ("-m", str(model_path), "-p", "set.jsonl", "--max-tokens", "64", *option)
+    teacher = ("--teacher", str(model_path), "--dev-share", "0", "--test-share", "0")
+    training, _ = dry(halo, "benchmark", "full", *shared, *teacher)
+    alone, _ = dry(halo, "benchmark", "run", *shared)
+    assert training["runs"][0]["engine"]["context"] == alone["runs"][0]["engine"]["context"]
+
+
+@pytest.mark.engines("trl")
 def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
     env = {"XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache"))}
     with serving() as server:

@@ -62,7 +62,7 @@ from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.learned import learned_by, learned_caveats
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
-from halo_forge.runs.planning import Workload
+from halo_forge.runs.planning import Workload, engine_request
 from halo_forge.runs.resume import (
     FINGERPRINT,
     Resumption,
@@ -75,7 +75,7 @@ from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
-from halo_forge.solvers.prompts import longest_answer, longest_prompt
+from halo_forge.solvers.prompts import longest_answer
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run
@@ -85,9 +85,7 @@ from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Caveat, JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
-from halo_forge.verifiers import feedback
 
-_SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
 _FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
 
 
@@ -352,20 +350,7 @@ class FromModel:
         source = download_model(source, self._listener, self._cancel)
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
-        prompt_bytes = longest_prompt(problems, self._sampling)
-        answer_tokens = longest_answer(problems, self._sampling)
-        # The prompt of a later try also contains all earlier answers and their feedback.
-        prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer_tokens + feedback.MAX_BYTES)
-        request = EngineRequest(
-            source,
-            self._sampling,
-            prompt_bytes,
-            answer_tokens,
-            spec.concurrency,
-            spec.engine_option,
-            spec.chosen_sampling(),
-            dry_run,
-        )
+        request = engine_request(source, spec, self._sampling, problems, dry_run=dry_run)
         engine = open_engine(request)
         has_fallen_back = engine.info.engine == source.otherwise
         self._request = (fallback(request) or request) if has_fallen_back else request  # don't retry an unfit engine

@@ -15,11 +15,12 @@ from pathlib import Path
 
 from halo_forge.errors import SampleFileError
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.registry import EngineRequest, ModelSource
 from halo_forge.problems.base import inferred_languages
 from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.prompts import chat_messages
+from halo_forge.solvers.prompts import chat_messages, longest_answer, longest_prompt
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.reopening import is_refused
@@ -33,6 +34,7 @@ from halo_forge.verifiers import feedback
 
 BYTES_PER_TOKEN = 3  # typical for code; prose has more
 _TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
+_SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
 _ANSWER_MARGIN = 1.5  # an answer may be longer than the reference, and may explain itself
 _DISK_PER_SAMPLE, _DISK_PER_TOKEN = 2_000, 10  # bytes on disk: for a verdict, and for a token's text and id
 _Try = tuple[str, int]  # a problem's id, and the number of a try, from 1
@@ -194,6 +196,20 @@ class Workload:
                 f"prompts that leave less than the token limit in the context of {context:,} tokens: about {tight} of "
                 f"{len(lengths)}; their answers may be cut off, so {advice}"
             )
+
+
+def engine_request(
+    source: ModelSource, spec: RunSettings, sampling: SamplingSettings, problems: Sequence[Problem], *, dry_run: bool
+) -> EngineRequest:
+    """The request for an engine with room for the longest prompt and answer of `problems`."""
+    prompt_bytes = longest_prompt(problems, sampling)
+    answer_tokens = longest_answer(problems, sampling)
+    # The prompt of a later try also contains all earlier answers and their feedback.
+    prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer_tokens + feedback.MAX_BYTES)
+    chosen = spec.chosen_sampling()
+    return EngineRequest(
+        source, sampling, prompt_bytes, answer_tokens, spec.concurrency, spec.engine_option, chosen, dry_run
+    )
 
 
 def estimated_tokens(text: str) -> int:

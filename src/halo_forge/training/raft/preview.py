@@ -20,12 +20,12 @@ from halo_forge.models import gguf
 from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
+from halo_forge.models.registry import ENGINES, ModelSource, find_model, open_engine
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
-from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload
+from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload, engine_request
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
@@ -149,7 +149,7 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
 
 
 def _plan_engine(
-    source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
+    plan: Plan, source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
 ) -> tuple[EnginePlan, list[Download]]:
     """The engine's plan for `source`, found without loading weights if possible, and the downloads it needs."""
     if (download := missing_download(source)) is not None:
@@ -157,15 +157,8 @@ def _plan_engine(
     if source.engine not in ENGINES:
         return EnginePlan(source.engine), []
     source = replace(source, path=local_path(source))
-    sampling = settings.sampling_settings()
-    request = EngineRequest(
-        source,
-        sampling,
-        longest_prompt(problems, sampling),
-        concurrency=settings.concurrency,
-        options=settings.engine_option,
-        dry_run=True,
-    )
+    sampling = solver_of(plan).sampling(settings.sampling_settings())
+    request = engine_request(source, settings, sampling, problems, dry_run=True)
     with contextlib.closing(open_engine(request)) as engine:
         return engine_plan(engine), []
 
@@ -193,7 +186,7 @@ def _checked_student(plan: Plan, problems: Sequence[Problem], tokenizer: Callabl
         check_tool_calling(plan, tokenizer())
         return EnginePlan(plan.settings.engine)
 
-    engine, _ = _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
+    engine, _ = _plan_engine(plan, find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
     style = tokenizer().style  # loading it refuses a model that does not chat, if an agent needs that
     if plan.stop_after_code and style is not PromptStyle.CHAT:
         raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
@@ -212,7 +205,8 @@ def dry_run_preview(setup: Setup) -> DryRun:
         style = plan.settings.prompt_style if base is None else load_tokenizer(base, student_sampling(plan)).style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
         try:
-            teacher, missing = _plan_engine(find_model(plan.teacher.model, settings.engine), settings, parts.train)
+            teacher_source = find_model(plan.teacher.model, settings.engine)
+            teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
         except ModelError as error:
             raise ModelError(f"--teacher, asked with the student's prompts: {for_teacher(str(error))}") from None
         downloads += missing
