@@ -76,6 +76,12 @@ def test_engines_that_do_not_suit_tool_calls_are_refused(settings: dict[str, Any
         check(spec(agent=True, **settings))
 
 
+def test_llama_cpp_samples_only_a_student_that_calls_tools() -> None:
+    check_engines(replace(PLAN, settings=spec(agent=True, engine="llamacpp").phase_settings()))
+    with pytest.raises(UserError, match=r"--engine llamacpp: .* leave it out"):
+        check_engines(replace(PLAN, settings=spec(engine="llamacpp").phase_settings()))
+
+
 @pytest.mark.parametrize("option", ["agent_config", "agent_program"])
 def test_no_format_is_advised_that_the_agent_would_refuse(tmp_path: Path, option: str) -> None:
     file = tmp_path / "a.toml"

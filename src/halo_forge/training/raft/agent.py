@@ -59,10 +59,12 @@ def _advice_without_tools(plan: Plan) -> str:
 
 
 def check_engines(plan: Plan) -> None:
-    """Raise `UserError` if the agent calls tools, and the student's engine or the teacher's does not support that."""
-    if not student_sampling(plan).offers_tools:
-        return
+    """Raise `UserError` if the student's engine or the teacher's does not suit the run, with or without tool calls."""
     settings, teacher, alternative = plan.settings, plan.teacher, _advice_without_tools(plan)
+    if not student_sampling(plan).offers_tools:
+        if settings.engine in GGUF_ENGINES:
+            raise UserError(f"--engine {settings.engine}: a model in training is not a GGUF file; leave it out")
+        return
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"
         raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {alternative}")
