@@ -22,6 +22,7 @@ from support.rafting import candidate
         ("--repetition-penalty 1.1 ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
         ("choose a provider with --request-field", "choose a provider with --teacher-option request-field"),
         ("name one: --model http://host/v1#big", "name one: --teacher http://host/v1#big"),
+        ("leave --prompt-style chat out", "give a chat model, or --prompt-style completion"),
         ("try --engine transformers", "try --teacher-option engine=transformers"),
         ("leave --engine out", "leave --teacher-option engine out"),
         ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
