@@ -197,6 +197,8 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
+    if result.setting("model", "engine") == "function":  # it refuses --prompt-style
+        return "check what the function sends to its model, and what it returns"
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:

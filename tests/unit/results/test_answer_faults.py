@@ -111,3 +111,9 @@ def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
     ended = judged("    return 0\nThe function", 5, **CUT, **COMPLETION)
     found = result([*loops, ended, judged("    return (", 6, **CUT, **COMPLETION)])
     assert [(caveat.kind, caveat.samples) for caveat in found.caveats] == [("looping_answers", 5), ("cut_off", 1)]
+
+
+@pytest.mark.parametrize("fault", [AnswerFault.EMPTY, AnswerFault.NO_BODY, AnswerFault.REPEATS_PROMPT])
+def test_a_function_is_not_advised_a_prompt_style(fault: AnswerFault) -> None:
+    run = {"model": {"engine": "function"}, "sampling": {"prompt_revision": PROMPT_REVISION}}
+    assert remedy(fault, Result(pass_at_k={}, run=run)).startswith("check what the function")
