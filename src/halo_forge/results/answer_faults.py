@@ -14,6 +14,7 @@ from itertools import islice
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
+from halo_forge.errors import option_of
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
@@ -185,6 +186,8 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
     needs_chat = {"--tries": result.max_tries > 1, "--stop-after-code": result.setting("sampling", "stop_after_code")}
+    for name in ("thinking", "think_budget", "reasoning_effort"):
+        needs_chat[option_of(name)] = result.setting("sampling", name) is not None
     completion = "--prompt-style completion" + "".join(f" without {name}" for name, used in needs_chat.items() if used)
     if fault is AnswerFault.LOOPS:
         has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY

@@ -97,7 +97,14 @@ def test_the_remedy_depends_on_the_prompts(text: str, style: str, revision: int,
 
 
 @pytest.mark.parametrize(
-    ("settings", "option"), [({"tries": 2}, "--tries"), ({"sampling": {"stop_after_code": True}}, "--stop-after-code")]
+    ("settings", "option"),
+    [
+        ({"tries": 2}, "--tries"),
+        ({"sampling": {"stop_after_code": True}}, "--stop-after-code"),
+        ({"sampling": {"thinking": False}}, "--thinking"),
+        ({"sampling": {"think_budget": 99}}, "--think-budget"),
+        ({"sampling": {"reasoning_effort": "low"}}, "--reasoning-effort"),
+    ],
 )
 @pytest.mark.parametrize("fault", [AnswerFault.EMPTY, AnswerFault.NO_BODY, AnswerFault.LOOPS])
 def test_the_remedy_names_what_completions_refuse(fault: AnswerFault, settings: dict[str, Any], option: str) -> None:
