@@ -127,11 +127,13 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
 
     answer = replace(sample, form=SampleForm.SOLUTION)
     program = extract_program(with_answer_language(problem, answer), answer)
-    return not isinstance(program, str) or _last_line(program) == _last_line(sample.text)
+    return not isinstance(program, str) or _last_words(program) == _last_words(sample.text)
 
 
-def _last_line(text: str) -> str:
-    return text.rstrip().rpartition("\n")[2].strip()
+def _last_words(text: str) -> list[str]:
+    """The end of a text, from its last line with a letter or a digit. A lone brace could end any block of code."""
+    position = next((index for index in reversed(range(len(text))) if text[index].isalnum()), 0)
+    return text[text.rfind("\n", 0, position) + 1 :].split()
 
 
 def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:

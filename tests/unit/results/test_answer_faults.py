@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.answer_faults import AnswerFault, fault_of, remedy
+from halo_forge.results.answer_faults import AnswerFault, fault_of, is_code_cut, remedy
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.solvers.prompts import COMPLETE_FUNCTION
@@ -124,3 +124,12 @@ def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
 def test_a_function_is_not_advised_a_prompt_style(fault: AnswerFault) -> None:
     run = {"model": {"engine": "function"}, "sampling": {"prompt_revision": PROMPT_REVISION}}
     assert remedy(fault, Result(pass_at_k={}, run=run)).startswith("check what the function")
+
+
+def test_an_example_that_is_cut_after_a_brace_is_not_the_code() -> None:
+    code = "```cpp\nint f(int x) {\n    if (x) {\n        return 1;\n    }"
+    example = "\n    return 0;\n}\n```\nUse it so:\n```cpp\nint main() {\n    if (f(1)) {\n        puts(0);\n    }"
+    problem = Problem("p", "Write f.", Language.CPP, tests="int main() {}", entry_point="f")
+    for text, is_cut in ((code, True), (code + example, False)):
+        one = judged(text, **CUT)
+        assert is_code_cut(problem, one.sample, one.verdict) is is_cut
