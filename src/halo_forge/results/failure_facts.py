@@ -26,9 +26,10 @@ _DOWNLOAD = re.compile(
     r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
     (?:(?:then|do|\w+=\S*+|sudo|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
     (?: (?:\S{0,300}/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
-        (?![ ]/|[^;&|\n]*(?:--no-index|--help|[ ]-e[ ](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))  # unless local
+        (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-quiet)){0,5}[ ]/  # unless local
+          |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))
       | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
-        (?:install|update|add|get|download|c?i)\b(?![ ]\./|[^;&|\n]*--(?:offline|path))
+        (?:install|update|add|get|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
       | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
       | git[ ]+(?:fetch|pull)\b
     )""",
