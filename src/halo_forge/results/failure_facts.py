@@ -37,7 +37,7 @@ _DOWNLOAD = re.compile(
 )
 _DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "npm", "http", "fetch", "pull")  # a cheap prefilter
 # <<EOF or <<-'EOF', the rest of that line, and the body up to its closing line. The body is text, and is not run.
-_HERE_DOCUMENT = re.compile(r"(?<!<)<<-? ?['\"]?(\w+)(?P<rest>.*)(?s:\n.*?(?:^\t*\1$|\Z))?", re.MULTILINE)
+_HERE_DOCUMENT = re.compile(r"(?m)(?<!<)<<-? *['\"\\]?([^\W\d][\w-]*)(?P<rest>.*)(?s:\n.*?(?:^\t*\1$|\Z))?")
 
 
 class Fact(StrEnum):
