@@ -17,6 +17,7 @@ from halo_forge.problems.references import changed_files
 from halo_forge.types import Outcome, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Call, Ending, Step
 from halo_forge.types.plan import total
+from halo_forge.verifiers.frameworks.messages import MAX_NAMED
 
 _MIN_REPEATS = 3
 _MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
@@ -175,7 +176,8 @@ def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) ->
     failures = verdict.tests_total - verdict.tests_passed
     if failures > len(problem.tests_to_fix):  # so at least one of them passed before the change
         return True
-    failed_tests = _FAILED_TEST.findall(verdict.detail)[:failures]  # the runner's own output follows the names
+    named = min(failures, MAX_NAMED)  # the runner's own output follows the names
+    failed_tests = _FAILED_TEST.findall(verdict.detail)[:named]
     if any(test not in problem.tests_to_fix for test in failed_tests):
         return True
     return False if len(failed_tests) == failures else None  # a verdict names only the first failures

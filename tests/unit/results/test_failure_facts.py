@@ -190,3 +190,10 @@ def test_the_overview_has_examples_for_each_fact_that_a_step_shows() -> None:
     overview.add([failure("a", "pip install x"), failure("b", "ls"), failure("c", *["ls"] * 3), failure("d", "pwd")])
     listed = {kind.facts: ids for kind, ids in overview.failed.items()}
     assert listed == {(Fact.NETWORK,): ["a"], (): ["b", "d"], (Fact.REPEATED,): ["c"]}
+
+
+def test_the_output_after_a_shortened_list_of_failures_names_no_broken_test() -> None:
+    to_fix = tuple(f"test_{number}" for number in range(12))
+    detail = failure_details([TestResult(name, Status.FAILED) for name in to_fix], 13) + "\n\nAssertionError: failed"
+    verdict = Verdict("p", 0, Outcome.WRONG_ANSWER, True, 1, 13, detail)
+    assert Fact.BROKE_TESTS not in outline(verdict=verdict, problem=replace(STORED, tests_to_fix=to_fix)).facts

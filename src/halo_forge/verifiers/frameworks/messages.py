@@ -15,7 +15,7 @@ from halo_forge.verifiers.safe_errors import safe_exception_text
 NO_TEST_REPORTED = "no test was reported"  # starts the detail of such a verdict
 
 _MAX_CHARS = 200_000  # only this much of an output is searched
-_MAX_NAMED = 10  # the most failed tests that a message lists
+MAX_NAMED = 10  # the most failed tests that a message lists
 _NOT_COMPILED = re.compile(  # as Python, go, cargo and Maven say it
     r"\b(?:Syntax|Indentation|Tab)Error\b|\[(?:build|setup) failed\]|error: could not compile|\] COMPILATION ERROR"
 )
@@ -111,12 +111,12 @@ def failed_tests(failed: Sequence[TestResult], total: int, seen_by_model: str) -
         return exception_text or test.status
 
     lines = dict.fromkeys(f"{test.name.partition('[')[0]}: {why(test)}" for test in failed)
-    more = ["…"] if len(lines) > _MAX_NAMED else []
-    return "\n".join([f"{len(failed)} of {pluralise(total, 'test')} did not pass:", *list(lines)[:_MAX_NAMED], *more])
+    more = ["…"] if len(lines) > MAX_NAMED else []
+    return "\n".join([f"{len(failed)} of {pluralise(total, 'test')} did not pass:", *list(lines)[:MAX_NAMED], *more])
 
 
 def failure_details(failed: Sequence[TestResult], total: int) -> str:
     """The tests that did not pass, with the runner's messages."""
-    listed_tests = sorted(failed, key=lambda test: test.status is not Status.FAILED)[:_MAX_NAMED]
+    listed_tests = sorted(failed, key=lambda test: test.status is not Status.FAILED)[:MAX_NAMED]
     parts = (f"{test.name}: {test.status}\n{test.message.strip()}".strip() for test in listed_tests)
     return f"{len(failed)} of {pluralise(total, 'test')} did not pass:\n" + "\n\n".join(parts)
