@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_records
+from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
@@ -123,8 +124,8 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
         files = files_of_result(result)
-        problems = stored_problems(files, gaps=[])
-        scope = scope_of(result, stored_ids=())
+        problems, counted = stored_problems(files, gaps=[]), result.problems or {}
+        scope = scope_of(result, stored_ids=(name for name in problems if without_home(name) in counted))
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
             outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
             if outline is not None:
@@ -165,7 +166,8 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
         return
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
-    counts = result.problems or {}
+    judged, passed = Counter(without_home(judged)), Counter(without_home(passed))  # as a result file has the ids
+    counts = without_home(dict(result.problems or {}))
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."

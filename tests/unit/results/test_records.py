@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,11 +16,13 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
+from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.inspecting import overview_of, samples_of
 from halo_forge.results.schema import LaterTry, Result, RunState, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Language, Outcome, Problem
+from halo_forge.types.episode import AgentFormat, Ending, Episode
 from support.storing import IDENTITY, judge, sample
 
 # The second try of "q" has no verdict, so it is estimated from that of "p".
@@ -146,3 +149,18 @@ def test_a_file_of_verdicts_has_no_samples_to_show(tmp_path: Path) -> None:
     (tmp_path / "x_results.jsonl").write_text('{"task_id": "p", "passed": true}')
     with pytest.raises(ResultFileError, match="name a run that has its files"):
         samples_of(load_results([tmp_path / "x_results.jsonl"]).results[0], "p")
+
+
+def test_samples_belong_to_a_result_that_has_shortened_their_ids(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    name = str(tmp_path / "a.py")
+    episode = Episode(AgentFormat.TOOLS, "", "", (), Ending.FINISHED)
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+        store.write_problems([to_stored(Problem(name, "Do it.", Language.PYTHON))])
+        judge(store, replace(sample(0, name), episode=episode), Outcome.WRONG_ANSWER)
+        store.write_result({"pass_at_k": {}, "problems": {"~/a.py": {"n": 1, "c": 0}}})
+    (result,) = load_results([tmp_path / "x.json"]).results
+    assert evidence_of(result).gaps == ()
+    assert len(list(stored_outlines(result))) == 1
