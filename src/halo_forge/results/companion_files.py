@@ -173,6 +173,10 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
     if lacks_tries(result, files):
         yield f"Not all later tries: {quote_path(files.tries.name)}, or a file in it, is not beside the result."
+        return
+    found = sum(later.verdict.score is not None for answer in answers for later in answer.later)
+    if not differing and found < (count := sum(later.samples for later in result.later_tries.values())):
+        yield f"Not all later tries: {quote_path(files.tries.name)} has {found} of the {count} that the result counts."
 
 
 def lacks_tries(result: Result, files: RunFiles) -> bool:

@@ -164,3 +164,10 @@ def test_samples_belong_to_a_result_that_has_shortened_their_ids(
     (result,) = load_results([tmp_path / "x.json"]).results
     assert evidence_of(result).gaps == ()
     assert len(list(stored_outlines(result))) == 1
+
+
+def test_a_file_of_tries_that_was_copied_in_part_is_noticed(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store, store.open_try(result.feedback, 2) as second:
+        judge(second, sample(0, "p"), Outcome.ACCEPTED)
+    for counted, gaps in ((1, ()), (2, ("Not all later tries: x.tries has 1 of the 2 that the result counts.",))):
+        assert evidence_of(result.model_copy(update={"later_tries": {2: LaterTry(samples=counted)}})).gaps == gaps
