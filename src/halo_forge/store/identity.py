@@ -119,4 +119,8 @@ def _show(value: Any) -> str:
 def _json_equal(a: Any, b: Any) -> bool:
     if isinstance(a, bool) or isinstance(b, bool):  # in Python, True == 1
         return a is b
+    if isinstance(a, list) and isinstance(b, list):
+        return len(a) == len(b) and all(map(_json_equal, a, b))
+    if isinstance(a, dict) and isinstance(b, dict):
+        return not differences(a, b) if a and b else a == b
     return bool(a == b)

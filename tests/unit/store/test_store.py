@@ -271,6 +271,8 @@ def test_many_and_long_differences_stay_readable(output: Path) -> None:
     [
         ({"a": 1}, {"a": 1.0}, True),
         ({"a": 1}, {"a": True}, False),
+        ({"a": [{"b": 1}]}, {"a": [{"b": True}]}, False),
+        ({"a": [{"b": 1}]}, {"a": [{"b": 1.0}]}, True),
         ({"a": None}, {}, False),
         ({"a": {}}, {}, False),
         ({"a": {"b": 1}}, {"a.b": 1}, False),
