@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import ProblemFileError, UserError
+from halo_forge.problems.projects.commits import commit_project
 from halo_forge.results.raft_run import Dropped
 from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
@@ -25,7 +26,7 @@ from halo_forge.training.split import Split, overlap, split
 from halo_forge.training.summary import format_counts, strict_counts
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
-from halo_forge.types.project import Instance, MaskedFunction, Project, Tree
+from halo_forge.types.project import Commit, Instance, MaskedFunction, Project, Tree
 from support.rafting import ACCEPTED, WRONG, asked, candidate, problem
 from unit.training.test_loop import PLAN
 
@@ -262,3 +263,10 @@ def test_a_training_workspace_must_not_show_a_held_out_answer(
 def test_a_training_workspace_must_not_show_the_answer_of_another_test_set() -> None:
     with pytest.raises(ProblemFileError, match="can show the answer to 'mine-1'"):
         reject_leaked_answers(Split((commit(2),), (), ()), also_tested=[(commit(1),)])
+
+
+def test_the_answer_of_a_commit_that_deletes_a_file_is_found_in_another_project() -> None:
+    before, after = Tree({"a.py": b"", "old.py": b"x"}), Tree({"a.py": F.encode()})
+    held_out = replace(commit(1), project=commit_project(before, before, after, "true", Commit("origin")))
+    with pytest.raises(ProblemFileError, match="can show the answer"):
+        reject_leaked_answers(Split((project("p", {"a.py": F}),), (), (held_out,)))

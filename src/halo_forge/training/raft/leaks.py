@@ -44,7 +44,9 @@ def _shows_answer(train: Problem, test: Problem) -> bool:
     if test.blank is not None:  # the answer is one function, which was masked in its file
         (path,) = project.editable
         return test.blank.original.rstrip() in (_shown_text(train, workspace, path) or "").replace("\r\n", "\n")
-    changes = {path: text for path, text in project.reference.items() if text != project.text(path)}
+    deleted = () if project.commit is None else project.commit.deleted  # the reference has them as empty files
+    written = {path: text for path, text in project.reference.items() if path not in deleted}
+    changes = {path: text for path, text in written.items() if text != project.text(path)}
     return bool(changes) and all(_shown_text(train, workspace, path) == text for path, text in changes.items())
 
 
