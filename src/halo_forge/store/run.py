@@ -131,6 +131,8 @@ class RunStore:
             disk.remove_temporary(files)
             _back_up_outdated(files, is_new=resumed is None)
             identity = requested if resumed is None else resumed
+            if resumed is not None and not _has_texts(files):  # the earlier times are those of deleted episodes
+                identity = {name: value for name, value in identity.items() if name != EARLIER_TIMES}
 
             # The identity is written after these steps, so that old verdicts never appear under a new one.
             if resumed is not None and rejudge:
@@ -327,15 +329,18 @@ class RunStore:
             yield
 
 
+def _has_texts(files: RunFiles) -> bool:
+    return any(map(disk.has_content, (files.samples, files.generated, files.steps)))
+
+
 def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
     """Move the files away that must not pass to the samples of this session. The run has to be locked."""
-    texts = (files.samples, files.generated, files.steps)
     if is_new:  # also with --fresh
         # The identity stays in place until it is replaced, so that samples are never stored with another identity.
         # The trackers file is moved first, so that no tracker ever receives another run's samples.
         others = (files.hardware, files.result, files.problems, files.pending)
-        disk.back_up(files, [files.trackers, files.tries, *texts, *others])
-    elif not any(map(disk.has_content, texts)):  # the texts were deleted, or there never were any
+        disk.back_up(files, [files.trackers, files.tries, files.samples, files.generated, files.steps, *others])
+    elif not _has_texts(files):  # the texts were deleted, or there never were any
         if files.tries.exists():
             disk.back_up(files, [files.tries])
         if files.hardware.exists():

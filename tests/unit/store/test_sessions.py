@@ -281,3 +281,12 @@ def test_the_pending_result_is_read_back_until_there_is_a_result(files: RunFiles
         assert read_pending(files.pending) == pending
         store.write_result({})
     assert read_pending(files.pending) is read_pending(files.result) is None
+
+
+def test_the_times_of_deleted_episodes_do_not_count_for_new_ones(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store:
+        judge(store, episode(0, Ending.STEP_LIMIT))
+    RunStore.open(files.result, IDENTITY, continues=at_limit).close()
+    files.steps.unlink()
+    with RunStore.open(files.result, {}, reconcile=lambda _, stored, __: stored) as store:
+        assert earlier_times(store.identity) == []
