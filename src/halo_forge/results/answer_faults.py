@@ -14,6 +14,7 @@ from itertools import islice
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
+from halo_forge.errors import option_of
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
@@ -126,11 +127,13 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
 
     answer = replace(sample, form=SampleForm.SOLUTION)
     program = extract_program(with_answer_language(problem, answer), answer)
-    return not isinstance(program, str) or _last_line(program) == _last_line(sample.text)
+    return not isinstance(program, str) or _last_words(program) == _last_words(sample.text)
 
 
-def _last_line(text: str) -> str:
-    return text.rstrip().rpartition("\n")[2].strip()
+def _last_words(text: str) -> list[str]:
+    """The end of a text, from its last line with a letter or a digit. A lone brace could end any block of code."""
+    position = next((index for index in reversed(range(len(text))) if text[index].isalnum()), 0)
+    return text[text.rfind("\n", 0, position) + 1 :].split()
 
 
 def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
@@ -185,6 +188,8 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
     needs_chat = {"--tries": result.max_tries > 1, "--stop-after-code": result.setting("sampling", "stop_after_code")}
+    for name in ("thinking", "think_budget", "reasoning_effort"):
+        needs_chat[option_of(name)] = result.setting("sampling", name) is not None
     completion = "--prompt-style completion" + "".join(f" without {name}" for name, used in needs_chat.items() if used)
     if fault is AnswerFault.LOOPS:
         has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY
@@ -197,6 +202,8 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
+    if result.setting("model", "engine") == "function":  # it refuses --prompt-style
+        return "check what the function sends to its model, and what it returns"
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:

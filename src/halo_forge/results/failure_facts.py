@@ -17,6 +17,7 @@ from halo_forge.problems.references import changed_files
 from halo_forge.types import Outcome, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Call, Ending, Step
 from halo_forge.types.plan import total
+from halo_forge.verifiers.frameworks.messages import MAX_NAMED
 
 _MIN_REPEATS = 3
 _MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
@@ -26,9 +27,10 @@ _DOWNLOAD = re.compile(
     r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
     (?:(?:then|do|\w+=\S*+|sudo|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
     (?: (?:\S{0,300}/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
-        (?![ ]/|[^;&|\n]*(?:--no-index|--help|[ ]-e[ ](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))  # unless local
+        (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-quiet)){0,5}[ ]/  # unless local
+          |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))
       | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
-        (?:install|update|add|get|download|c?i)\b(?![ ]\./|[^;&|\n]*--(?:offline|path))
+        (?:install|update|add|get|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
       | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
       | git[ ]+(?:fetch|pull)\b
     )""",
@@ -36,7 +38,7 @@ _DOWNLOAD = re.compile(
 )
 _DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "npm", "http", "fetch", "pull")  # a cheap prefilter
 # <<EOF or <<-'EOF', the rest of that line, and the body up to its closing line. The body is text, and is not run.
-_HERE_DOCUMENT = re.compile(r"(?<!<)<<-? ?['\"]?(\w+)(?P<rest>.*)(?s:\n.*?(?:^\t*\1$|\Z))?", re.MULTILINE)
+_HERE_DOCUMENT = re.compile(r"(?m)(?<!<)<<-? *['\"\\]?([^\W\d][\w-]*)(?P<rest>.*)(?s:\n.*?(?:^\t*\1$|\Z))?")
 
 
 class Fact(StrEnum):
@@ -174,7 +176,8 @@ def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) ->
     failures = verdict.tests_total - verdict.tests_passed
     if failures > len(problem.tests_to_fix):  # so at least one of them passed before the change
         return True
-    failed_tests = _FAILED_TEST.findall(verdict.detail)[:failures]  # the runner's own output follows the names
+    named = min(failures, MAX_NAMED)  # the runner's own output follows the names
+    failed_tests = _FAILED_TEST.findall(verdict.detail)[:named]
     if any(test not in problem.tests_to_fix for test in failed_tests):
         return True
     return False if len(failed_tests) == failures else None  # a verdict names only the first failures

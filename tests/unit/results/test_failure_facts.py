@@ -81,6 +81,12 @@ def test_repeating_needs_three_equal_steps_in_a_row() -> None:
         ("cargo install --path .", False),
         ("npm install --offline", False),
         ("pip install /testbed", False),
+        ("pip install -q --no-deps /testbed", False),
+        ("pip install --editable /testbed", False),
+        ("pip install -e.", False),
+        ("pip install -q -r /testbed/requirements.txt", True),
+        ("go install .", False),
+        ("npm install --help", False),
         ("pip install dist/a-1.whl", False),
         ("pip install -e testbed", False),
         ("pip install '..'", False),
@@ -89,6 +95,9 @@ def test_repeating_needs_three_equal_steps_in_a_row() -> None:
         ("pip install -e /testbed", False),
         (r"grep 'conda\|pip install' README", False),
         ("pip list", False),
+        ("cat > README <<\\EOF\npip install numpy\nEOF", False),
+        ("cat > a <<'END-OF-FILE'\ntext\nEND-OF-FILE\npip install numpy", True),
+        ("python -c 'print(1 << 2)'\npip install numpy", True),
         ("curl http://localhost:8000", False),
         ("grep -r 'pip install' docs", False),
         ("cat > README <<'EOF'\npip install numpy\nEOF", False),
@@ -181,3 +190,10 @@ def test_the_overview_has_examples_for_each_fact_that_a_step_shows() -> None:
     overview.add([failure("a", "pip install x"), failure("b", "ls"), failure("c", *["ls"] * 3), failure("d", "pwd")])
     listed = {kind.facts: ids for kind, ids in overview.failed.items()}
     assert listed == {(Fact.NETWORK,): ["a"], (): ["b", "d"], (Fact.REPEATED,): ["c"]}
+
+
+def test_the_output_after_a_shortened_list_of_failures_names_no_broken_test() -> None:
+    to_fix = tuple(f"test_{number}" for number in range(12))
+    detail = failure_details([TestResult(name, Status.FAILED) for name in to_fix], 13) + "\n\nAssertionError: failed"
+    verdict = Verdict("p", 0, Outcome.WRONG_ANSWER, True, 1, 13, detail)
+    assert Fact.BROKE_TESTS not in outline(verdict=verdict, problem=replace(STORED, tests_to_fix=to_fix)).facts
