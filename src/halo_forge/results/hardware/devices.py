@@ -175,7 +175,7 @@ def _power_w(session: Session, period: Slice, kind: DeviceKind) -> float | None:
 
 
 def memory_gb(usages: Sequence[DeviceUsage]) -> float | None:
-    """Memory use of several devices together."""
+    """The sum of several devices' memory peaks in one slice, even if they were reached at different readings."""
     known = [usage.memory_bytes for usage in usages if usage.memory_bytes is not None]
     return sum(known) / GIB if known else None
 

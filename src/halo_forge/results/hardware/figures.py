@@ -133,8 +133,8 @@ def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str)
     log = part.session.devices[device]
     if attribute != "energy_j":
         return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
-    faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
-    why = faults[0] if faults else "its readings were too far apart, or its counter jumped or was set back"
+    faults = dict.fromkeys(log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults)
+    why = "; ".join(faults) or "its readings were too far apart, or its counter jumped or was set back"
     share = f"{round(part.known_s(device, attribute), 2):g} of {round(part.seconds, 2):g} s"
     return f"{prefix}{log.info.name}: energy is known for {share} ({why})"
 

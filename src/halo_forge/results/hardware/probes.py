@@ -119,7 +119,7 @@ class AmdGpu:
         if not self.device.is_dir():
             raise FileNotFoundError(f"{self.device} is gone")
         try_read = ValueReader()
-        power_w = try_read("power_w", lambda: _number(self.power, "no power in hwmon") * _MICRO)
+        power_w = try_read("power_w", lambda: _number(self.power) * _MICRO)
         memory_files = [self.device / f"mem_info_{kind}_used" for kind in ("vram", "gtt")]
         energy_j = None
         if self.smi is None:
@@ -132,7 +132,7 @@ class AmdGpu:
             power_w=power_w,
             memory_bytes=try_read("memory_bytes", lambda: sum(map(_number, memory_files))),
             busy_pct=try_read("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent"))),
-            temperature_c=try_read("temperature_c", lambda: _number(self.temperature, "no sensor in hwmon") * _MILLI),
+            temperature_c=try_read("temperature_c", lambda: _number(self.temperature) * _MILLI),
             pids=self._pids(),
             faults=try_read.faults,
         )
@@ -152,7 +152,7 @@ def _is_in_package(device: Path) -> bool:
     Only an APU reports a second voltage, for the part that CPU and GPU share. Also, the third byte of its metrics table
     is the table's format. In the kernel's ``kgd_pp_interface.h`` 1 is for a card, and 2 and 3 are for APUs.
     """
-    if _first_match(device, "hwmon/hwmon*/in1_input", "hwmon/hwmon*/in1_label") is not None:
+    if _first_match(device, "hwmon/hwmon*/in1_input", "hwmon/hwmon*/in1_label").exists():
         return True
     try:
         return (device / "gpu_metrics").read_bytes()[2] in (2, 3)
@@ -170,13 +170,12 @@ def _kfd_id(device: Path, sys: Path) -> str:
     return ""
 
 
-def _first_match(device: Path, *patterns: str) -> Path | None:
-    return next((path for pattern in patterns for path in sorted(device.glob(pattern))), None)
+def _first_match(device: Path, *patterns: str) -> Path:
+    """The first file that matches. If there is none, the first pattern, which the error of reading it then names."""
+    return next((path for pattern in patterns for path in sorted(device.glob(pattern))), device / patterns[0])
 
 
-def _number(path: Path | None, why_none: str = "") -> int:
-    if path is None:
-        raise FileNotFoundError(why_none)
+def _number(path: Path) -> int:
     return int(path.read_text())
 
 

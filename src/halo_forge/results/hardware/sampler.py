@@ -289,7 +289,7 @@ def _usage(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> Dev
     energy_j = _energy_between(log, before, now, seconds)
     busy = [reading.busy_pct for reading in (before, now) if reading.busy_pct is not None]
     if busy and seconds > _MAX_GAP_S:  # this process was suspended, or a driver hung
-        log.faults["busy_pct"] = "its readings were too far apart"
+        log.faults["busy_pct"] = log.faults["power_w"] = "its readings were too far apart"
         busy = []
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,

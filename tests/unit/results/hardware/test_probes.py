@@ -135,6 +135,18 @@ def test_amd_files_that_are_missing_are_none_with_the_reason(strix: Path) -> Non
     assert "mem_info_gtt_used" in reading.faults["memory_bytes"]
 
 
+def test_without_a_counter_the_reason_also_says_why_power_did_not_help(strix: Path) -> None:
+    def reason(*clocks: float) -> str:
+        session = looked_at(amd_gpus(strix, no_smi), clocks)
+        found = summarize_hardware([session], PhaseSpans({}, {}), tokens=None, solved=0)
+        assert found is not None
+        return found.reasons["gpu_energy_wh"]
+
+    assert "too far apart" in reason(0, 1, 101, 102)  # the run was suspended
+    shutil.rmtree(strix / f"{CARD}/hwmon")
+    assert "power1_average" in reason(0, 1, 2)
+
+
 def test_amd_gpu_that_is_taken_out(strix: Path) -> None:
     (gpu,) = amd_gpus(strix, no_smi)
     readings: list[Any] = [gpu.read(), gpu.read()]
