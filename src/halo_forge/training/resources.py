@@ -44,8 +44,7 @@ class DiskNeeds:
     """What the unfinished trainings of a run will write. Sizes are in bytes.
 
     Attributes:
-        model, adapter, exported: the size of one model's merged weights, of one adapter, and of the GGUF file.
-        keep: ``None`` for a command without ``--keep-merged``.
+        model, adapter, exported: the size of one model's merged weights, of one adapter, and of the largest GGUF file.
         merged_already: the number of merged models that the run has now.
     """
 
@@ -53,11 +52,11 @@ class DiskNeeds:
     model: int
     adapter: int = 0
     exported: int = 0
-    keep: KeepMerged | None = None
+    keep: KeepMerged = KeepMerged.ALL
     merged_already: int = 0
 
-    def total(self, keep: KeepMerged | None) -> int:
-        """The peak disk use in bytes, with this value of ``--keep-merged``."""
+    def total(self, keep: KeepMerged) -> int:
+        """Roughly the peak disk use in bytes, with this value of ``--keep-merged``."""
         merged = self.trainings
         if keep is KeepMerged.CHOSEN:
             merged = min(merged, max(1, _MAX_MERGED - self.merged_already))
@@ -70,7 +69,7 @@ class DiskNeeds:
         if free >= needed or not self.trainings:
             return
         advice = "make room, or choose another --output"
-        if self.keep is KeepMerged.ALL and free >= self.total(KeepMerged.CHOSEN):
+        if free >= self.total(KeepMerged.CHOSEN):  # never for a single training, such as that of SFT
             advice = f"add --keep-merged chosen, {advice}"
         models = pluralise(self.trainings, "trained model")
         raise UserError(

@@ -61,7 +61,7 @@ def try_training(
                 exporter.write(paths.final_model, paths.gguf)
             except UserError as error:
                 raise UserError(f"--export: {str(error).replace(str(paths.final_model), 'the model')}") from None
-            disk = replace(disk, exported=paths.gguf.stat().st_size)
+            disk = replace(disk, exported=max(disk.exported, paths.gguf.stat().st_size))
     disk.check(root)
     return trial
 

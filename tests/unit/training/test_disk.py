@@ -7,6 +7,7 @@ import re
 import shutil
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -18,7 +19,7 @@ from halo_forge.training import done_marker, resources
 from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import ADAPTER, FINAL_MODEL
 from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.plan import CyclePaths
+from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.training.raft import execute, preview
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import RaftSpec
@@ -41,6 +42,20 @@ def test_an_option_that_would_not_be_enough_is_not_advised(tmp_path: Path, monke
     with pytest.raises(UserError, match="GB; make room"):
         FIVE_CYCLES.check(tmp_path)
     replace(FIVE_CYCLES, trainings=0, exported=50 * GB).check(tmp_path)  # a finished run can be shown again
+
+
+@pytest.mark.parametrize(("agent_format", "models"), [("text", 2), ("tools", 3)])
+def test_a_student_that_calls_tools_needs_room_for_its_gguf_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, agent_format: str, models: int
+) -> None:
+    monkeypatch.setattr(preview, "model_bytes", lambda base: GB)  # this needs transformers
+    monkeypatch.setattr(resources, "free_bytes", lambda _: 50 * GB)
+    spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, cycles=2)
+    problems = execute._choose_problems(spec, ignore)
+    spec = RaftSpec(**spec.model_dump(exclude_unset=True), agent=True, agent_format=agent_format)
+    plan = execute._plan(spec, Path(), problems)
+    setup = SimpleNamespace(spec=spec, plan=plan, paths=RunPaths(tmp_path), exporter=None)
+    assert preview.Setup.checked_disk(setup).total(KeepMerged.ALL) == models * GB  # type: ignore[arg-type]
 
 
 def test_only_the_scratch_folders_of_killed_processes_are_deleted(tmp_path: Path) -> None:

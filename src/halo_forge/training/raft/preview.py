@@ -80,6 +80,8 @@ class Setup:
         keep, merged = KeepMerged(self.spec.keep_merged), sum(map(has_merged_weights, finished))
 
         disk = DiskNeeds(len(trainings) - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)
+        if student_sampling(plan).offers_tools:  # llama.cpp samples it from a temporary GGUF file
+            disk = replace(disk, exported=disk.model)
         disk.check(paths.root)
         if self.exporter is not None:
             self.exporter.check(plan.base)
