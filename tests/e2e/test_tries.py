@@ -269,7 +269,7 @@ def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
     first = two(*compare, "--require", "better")
     assert first.status == 4
     assert "pass after 2 tries" in first.out
-    assert "compare with --tries 2" in first.out
+    assert "compare these results with --tries 2" in first.out
     after = two(*compare, "--require", "better", "--tries", "2", "-o", "c.json", "--html", "c.html")
     assert after.status == 0
     assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in after.out
@@ -292,7 +292,7 @@ def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(
     assert "at pass@1" in of_suite.strip().splitlines()[0]
     assert "they scored the same at pass@1" in two("benchmark", "compare", "results/suite").out
     assert "pass after 2 tries" in of_suite
-    assert "compare with --tries 2" in of_suite
+    assert "compare these results with --tries 2" in of_suite
     decide = ("benchmark", "decide", "-m", models[0], "-m", models[1], "-p", "problems.jsonl", "--max-samples", "1")
     assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two(*decide, "--tries", "2").out
 

@@ -16,7 +16,7 @@ from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
-from halo_forge.results.tries import AfterTries, first_try
+from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, DEFAULTS
 
@@ -141,14 +141,14 @@ def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, 
     """Yield a line for each of `settings` (key path -> label) whose value differs between the files that record it."""
     for keys, label in settings.items():
         values = {result.path: value for result in results if (value := _setting(result, keys)) is not _UNKNOWN}
-        distinct = {_comparison_key(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
+        distinct = {_as_json(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
         if len(distinct) < 2 or (keys == ("verifier",) and _same_judge(results)):
             continue
         by_program = {(str(r.setting(*_AGENT, "program")), str(values[r.path])) for r in results if r.path in values}
         if keys == _PROMPTS and len(dict(by_program)) == len(by_program):
             continue  # the prompts differ only between programs, and the note on those says more
         readable = {file: None if keys == _PROMPTS else _without_hash(value) for file, value in values.items()}
-        if len(set(map(_comparison_key, readable.values()))) >= len(distinct):
+        if len(set(map(_as_json, readable.values()))) >= len(distinct):
             yield _values_by_file(label, readable)
         else:  # some values differ only in their hash
             yield f"{label}: not the same in {_list_names(list(values))}"
@@ -231,8 +231,11 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     yield from _if_different("tries", tries)
     yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
     can_compare = all(result.unfinished is None and result.feedback is results[0].feedback for result in results)
-    if can_compare and (fewest := min(tries.values())) > 1:
-        yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
+    count = min(tries.values())
+    has_rates = count > 1 and all(counts_after(result.problems or {}, count) for result in results)
+    if can_compare and has_rates and common_problems(results):
+        advice = f"compare these results with --tries {count}"  # a table's other benchmarks may have fewer tries
+        yield f"the verdict is on the first try; for one on the rate after {count}, {advice}"
 
 
 def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
@@ -255,8 +258,7 @@ def _energy_note(results: Sequence[Result]) -> Iterator[str]:
 
 def _same_judge(results: Sequence[Result]) -> bool:
     """Whether the results differ only in ``--verifier auto`` against one named verifier, with the same tools."""
-    values = [_setting(result, ("verifier",)) for result in results]
-    named = {_comparison_key(value) for value in values if value is not _UNKNOWN and value != "auto"}
+    named = {_as_json(result.run["verifier"]) for result in results if result.run.get("verifier", "auto") != "auto"}
     tools = {frozenset(as_object(result.run.get("tools"))) for result in results if "tools" in result.run}
     return len(named) == 1 and len(tools) == 1 and all(tools)  # all have the same set of tools, and it is not empty
 
@@ -318,9 +320,10 @@ def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
     return _UNKNOWN
 
 
-def _comparison_key(value: Any) -> str:
-    """A key that is equal for equal values: 5 equals 5.0, and the order within an object does not matter."""
-    return json.dumps(value, sort_keys=True).removesuffix(".0")
+def _as_json(value: Any) -> str:
+    """A value as printable JSON, the same for equal values: 5.0 becomes 5, and the keys of objects are sorted."""
+    value = json.loads(json.dumps(value), parse_float=lambda number: json.loads(number.removesuffix(".0")))
+    return quote_path(json.dumps(value, sort_keys=True, ensure_ascii=False))
 
 
 def _if_different(label: str, values: Mapping[str, Hashable], advice: str = "") -> Iterator[str]:
@@ -333,7 +336,7 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
     """Say which file has which value: ``time limit: 5.0 in a.json, 2.0 in b.json and c.json``."""
     files_by_key: dict[str, list[str]] = {}
     for path, value in values.items():
-        files_by_key.setdefault(_comparison_key(value), []).append(path)
+        files_by_key.setdefault(_as_json(value), []).append(path)
     texts = _show(*(values[paths[0]] for paths in files_by_key.values()))
     parts = (f"{text} in {_list_names(paths)}" for text, paths in zip(texts, files_by_key.values(), strict=True))
     return f"{label}: {', '.join(parts)}"
@@ -351,5 +354,5 @@ def _list_names(paths: Sequence[str]) -> str:
 def _show(*values: Any) -> list[str]:
     """The values as short texts, in which a reader can see how they differ."""
     is_plain = all(text and text.isprintable() and text == text.strip() for text in values if isinstance(text, str))
-    texts = [value if is_plain and isinstance(value, str) else json.dumps(value).removesuffix(".0") for value in values]
+    texts = [value if is_plain and isinstance(value, str) else _as_json(value) for value in values]
     return [excerpt(text, _MAX_VALUE_CHARS, texts) for text in texts]

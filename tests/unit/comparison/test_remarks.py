@@ -46,7 +46,7 @@ PROTOCOLS = (
     "WARNING: measured with different protocols (prompt, program, limits): halo-forge's own in a.json, x in b.json"
 )
 WITH_PROTOCOL = {"protocol": {"name": "x"}}
-FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compare with --tries 2"
+FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compare these results with --tries 2"
 
 
 @pytest.mark.parametrize(
@@ -70,6 +70,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             ["WARNING: measured with and without --stop-after-code: on in a.json, off in b.json"],
         ),
         ({}, sampling(seed=1), []),
+        (sampling(request_fields={"typical_p": 1}), sampling(request_fields={"typical_p": 1.0}), []),
         ({}, sampling(top_k=40), ["top k: not set in a.json, 40 in b.json"]),
         ({}, sampling(top_k=None, left_to_server=["top_k"]), ["top k: not set in a.json, the model's own in b.json"]),
         ({}, sampling(from_model=["top_k"]), []),
@@ -139,6 +140,16 @@ def test_no_verdict_is_mentioned_while_a_run_is_unfinished() -> None:
     assert FIRST_TRY not in remarks(results)
 
 
+@pytest.mark.parametrize(
+    "problems",
+    [None, {"other": {"n": 2, "c": 2}}, {"p0": {"n": 2, "c": 1}, "p1": {"n": 2, "c": 2}}],
+    ids=["totals only", "no problem in common", "no second try was judged"],
+)
+def test_tries_are_advised_only_if_they_give_a_verdict(problems: Any) -> None:
+    notes = remarks([measured("a", {"tries": 2}), measured("b", {"tries": 2}, problems=problems)])
+    assert not any("--tries" in note for note in notes)
+
+
 def test_a_single_result_with_totals_only_is_not_said_to_have_others() -> None:
     (note,) = remarks([measured("a", problems=None)])
     assert note == "a.json holds totals only, no counts for each problem: it cannot be tested against other results"
@@ -203,6 +214,8 @@ def test_the_order_of_the_keys_in_a_setting_does_not_matter() -> None:
         (["x" * 99 + "tabs", "x" * 99 + "spaces", "y"], [f"…{'x' * 30}tabs", f"…{'x' * 30}spaces", "y"]),
         (["x" * 99, "x" * 99 + "\n"], [f'…{"x" * 30}"', f'…{"x" * 30}\\n"']),
         (["x", "x "], ['"x"', '"x "']),
+        (["你好\n", ["é"]], ['"你好\\n"', '["é"]']),
+        (["x y", "x\xa0y"], ['"x y"', """'"x\\xa0y"'"""]),
         ([None, ""], ["null", '""']),
         ([1.0, 1.0000001], ["1", "1.0000001"]),
     ],
