@@ -94,18 +94,14 @@ def leaderboard(
 
     Each benchmark gets the checks of `compare`, except that token limits may differ, because thinking models need more.
     """
+    results, ks = _results_and_ks([first_try(result) for result in cells.values()], tries, ks, metrics)
     models = list(dict.fromkeys(model for model, _ in cells))
-    if not models:
-        raise ResultFileError("no result to show; name a result file, or a folder of them")
     base = models[0] if baseline is None else baseline
     if base not in models:
         raise _no_such_baseline(base, models)
     if rule is not None and len(models) < 2:
         raise UserError(f"--require needs a model to hold against {base}; name its results too")
-    cells = {cell: first_try(result) for cell, result in cells.items()}
-    if tries != 1:
-        cells, ks = dict(zip(cells, _after_tries(list(cells.values()), tries, ks, metrics), strict=True)), (1,)
-    ks = _common_ks(list(cells.values())) if ks is None else ks
+    cells = dict(zip(cells, results, strict=True))
     columns: dict[str, list[Result]] = {}
     for (model, benchmark), result in sorted(cells.items(), key=lambda cell: models.index(cell[0][0])):
         named_after_model = result.model_copy(update={"name": model, "path": result.path or model})
@@ -158,12 +154,8 @@ def side_by_side(
     tries: int = 1,
 ) -> Comparison:
     """Compare loaded results that are all on the same benchmark."""
-    if not results:
-        raise ResultFileError("no result to show; name a result file, or a folder of them")
     results = with_unique_names([first_try(result) for result in results])
-    if tries != 1:
-        results, ks = _after_tries(results, tries, ks, metrics), (1,)
-    ks = _common_ks(results) if ks is None else ks
+    results, ks = _results_and_ks(results, tries, ks, metrics)
     base = results[0].name if baseline is None else _find_baseline(_as_text(baseline, results), results)
     reasons_against = obstacles(results)
     _raise_unless_forced(reasons_against, force=force)
@@ -172,14 +164,19 @@ def side_by_side(
     return comparison if rule is None else with_gate(comparison, rule)
 
 
-def _after_tries(
-    results: Sequence[Result], tries: int, ks: Sequence[int] | None, metrics: Sequence[Metric]
-) -> list[Result]:
+def _results_and_ks(
+    results: list[Result], tries: int, ks: Sequence[int] | None, metrics: Sequence[Metric]
+) -> tuple[list[Result], Sequence[int]]:
+    """What to compare: the results after `tries` tries, and the values of k."""
+    if not results:
+        raise ResultFileError("no result to show; name a result file, or a folder of them")
+    if tries == 1:
+        return results, _common_ks(results) if ks is None else ks
     if type(tries) is not int or not 1 <= tries <= MAX_TRIES:
         raise UserError(f"--tries {tries!r} is out of range; give a whole number from 1 to {MAX_TRIES}")
     if metrics or (ks is not None and tuple(ks) != (1,)):
         raise UserError("--tries compares the share of samples that pass within them; leave --k and --metrics out")
-    return [AfterTries.of(result, tries) for result in results]
+    return [AfterTries.of(result, tries) for result in results], (1,)
 
 
 def _raise_unless_forced(reasons: Sequence[str], *, force: bool) -> None:
@@ -239,7 +236,7 @@ def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
     is_path = os.path.dirname(baseline) or os.path.isfile(baseline)  # old/x.json and ./x.json are not new/x.json
     file_name = None if is_path else stem(baseline)
     for key, candidates in ((os.path.realpath(baseline), paths), (baseline, names), (file_name, stems)):
-        if key is not None and candidates.count(key) == 1:
+        if candidates.count(key) == 1:
             return names[candidates.index(key)]
     raise _no_such_baseline(baseline, names)
 
