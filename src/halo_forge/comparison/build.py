@@ -39,7 +39,7 @@ def build_comparison(
     metrics: Sequence[Metric] = (),
     forced: Sequence[str] = (),
 ) -> Comparison:
-    """Compare two or more results with unique names, on the problems that all of them have.
+    """Compare one or more results with unique names, on the problems that all of them have.
 
     Args:
         baseline: name of one of the results.
@@ -47,7 +47,7 @@ def build_comparison(
         forced: overridden reasons against the comparison, see `halo_forge.comparison.checks.obstacles`.
 
     Raises:
-        ValueError: a result with counts has fewer samples of a problem than the first k.
+        ValueError: a result that is tested has fewer samples of a problem than the first k.
     """
     ids = common_problems(results)
     tries = min(result.max_tries for result in results)

@@ -46,8 +46,8 @@ class Row:
         pass_rate: share of the problems whose first sample passed.
         pass_at_k: by k, with the interval for new problems of the same kind.
         rerun_se: by k, the standard error for new samples of the same problems.
-        metrics: the metrics requested besides pass@k, by name (``pass^4``). With several tries it also has the pass
-            rate after the last try or, if that is the main score, the pass rate of the first try.
+        metrics: the metrics requested besides pass@k, by name (``pass^4``). If all results have several tries, it
+            also has the pass rate after the last try that they share or, with `Comparison.tries`, of the first try.
     """
 
     result: Result
