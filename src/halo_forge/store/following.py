@@ -15,14 +15,13 @@ from typing import BinaryIO, NamedTuple, TypeVar
 import msgspec
 
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import JudgedSample, decode_as, decode_generated, decode_judged
+from halo_forge.store.lines import BUFFER_BYTES, JudgedSample, decode_as, decode_generated, decode_judged
 from halo_forge.store.steps import StepLine, decode_step
 from halo_forge.types import Sample, SampleKey
 from halo_forge.types.episode import EpisodeProgress, Step
 
 T = TypeVar("T")
 
-_BUFFER_BYTES = 1 << 18
 _COMPARED_BYTES = 256  # compared to tell whether a file is still the one that was read
 
 
@@ -48,7 +47,7 @@ class Tail:
     def new_lines(self, decode: Callable[[bytes], T]) -> Iterator[tuple[int, T]]:
         """The intact lines that were not yet read, decoded, each with its offset; none if the file `was_replaced`."""
         try:
-            file = self._path.open("rb", _BUFFER_BYTES)
+            file = self._path.open("rb", BUFFER_BYTES)
         except FileNotFoundError:
             return
         with file:

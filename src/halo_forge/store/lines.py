@@ -21,7 +21,7 @@ from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
 
 T = TypeVar("T")
 
-_BUFFER_BYTES = 1 << 18  # the default holds only a few lines
+BUFFER_BYTES = 1 << 18  # the default holds only a few lines
 _MAX_S = 1e15  # more than any time in seconds; excludes infinities and NaN
 Count = Annotated[int, msgspec.Meta(ge=0)]
 Seconds = Annotated[float, msgspec.Meta(gt=-_MAX_S, lt=_MAX_S)]
@@ -200,7 +200,7 @@ def read_lines(path: Path) -> Iterator[bytes]:
 
     Reading stops after a line without a line end, even if more is appended during iteration.
     """
-    with path.open("rb", _BUFFER_BYTES) as file:
+    with path.open("rb", BUFFER_BYTES) as file:
         for raw in file:
             yield raw
             if not raw.endswith(b"\n"):
