@@ -260,7 +260,7 @@ class Summary:
                 pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
-            common_failure=self._failures.most_common(from_file="sampling" not in run),
+            common_failure=self._failures.most_common(),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=judged_by([tally.problem for tally in tallies]),
