@@ -57,6 +57,10 @@ class _JudgedRun:
         """How many of all judged problems are affected, as text: ``2 of 8 problems``."""
         return f"{len(affected)} of {pluralise(self.result.total or 0, 'problem')}"
 
+    def has_sampling_options(self) -> bool:
+        """Whether options control the sampling, which they don't for a file of samples or a Python function."""
+        return "sampling" in self.result.run and self.result.setting("model", "engine") != "function"
+
     def problem_caveat(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
         counts = self.result.problems or {}
@@ -365,14 +369,16 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn about failed episodes that a limit or the agent program ended early, since another setting may help."""
     if (agent := run.result.agent) is None:
         return
-    is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    other_format = "tools" if run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
         fix_format = f"{replies} reached the token limit, so raise --max-tokens"
     elif run.result.setting("sampling", "agent", "program") is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
-    else:
-        fix_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
+    elif run.has_sampling_options():
+        fix_format = f"try --agent-format {other_format}, or an --agent-config for that format"
+    else:  # a Python function cannot call tools
+        fix_format = "see in the report how the model writes its commands"
     for ending, how, advice in (
         (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
@@ -390,15 +396,13 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
 
 def step_limit_advice(result: Result) -> str:
     """What a higher step limit does for the episodes of `result` that ended at the limit."""
-    return "a higher --max-steps " + ("continues them" if result.can_continue else "needs a new --output")
+    return "a higher --max-steps " + ("continues a benchmark run" if result.can_continue else "needs a new --output")
 
 
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not run.problems or sampling is None or sampling.get("top_k") == 1:
-        return
-    if run.result.setting("model", "engine") == "function":  # the temperature of a Python function is unknown
+    if not run.problems or not run.has_sampling_options() or sampling.get("top_k") == 1:
         return
 
     def should_vary(problem: Problem) -> bool:
@@ -545,8 +549,8 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
 
 
 def _advice_by_source(run: _JudgedRun, advice: str) -> str:
-    """How to allow more tokens: `advice`, unless the samples came from a file."""
-    return advice if "sampling" in run.result.run else "sample them again with a higher token limit"
+    """How to allow more tokens: `advice`, unless the run has no options for that."""
+    return advice if run.has_sampling_options() else "sample them again with a higher token limit"
 
 
 def _ids(ids: Sequence[str]) -> str:

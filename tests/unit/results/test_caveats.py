@@ -409,6 +409,30 @@ def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
     assert result(samples, prompt_style="completion").caveats[0].advice == "allow more with --max-tokens"
 
 
+def of_a_function(samples: list[JudgedSample]) -> Result:
+    run = {**RUN, "model": {"name": "f", "engine": "function"}, "sampling": {"temperature": None}}
+    return summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, len(samples))
+
+
+def test_no_budget_is_advised_for_a_function_which_refuses_it() -> None:
+    (caveat,) = of_a_function(all_right(outcome=Outcome.NO_CODE, text="<think>\nhm")).caveats
+    assert caveat.advice == "sample them again with a higher token limit"
+
+
+def test_another_agent_format_is_advised_only_in_a_way_that_is_accepted() -> None:
+    broken = Episode(AgentFormat.TEXT, "", "", (Step("ls", format_error="no call"),), Ending.FORMAT_ERRORS)
+    samples = [judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, episode=broken)]
+    assert "--" not in of_a_function(samples).caveats[0].advice  # it cannot call tools
+    with_config = result(samples, agent={"format": "text", "prompts": "mini-swe-agent 0"})
+    assert "an --agent-config for that format" in with_config.caveats[0].advice
+
+
+def test_a_training_is_not_told_to_continue_its_episodes_because_it_refuses_another_step_limit() -> None:
+    episode = Episode(AgentFormat.TEXT, "", "", (Step("ls"),), Ending.STEP_LIMIT)
+    (caveat,) = result([judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, episode=episode)]).caveats
+    assert caveat.advice == "a higher --max-steps continues a benchmark run"
+
+
 def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:
     cut = {"text": "<think>\n", "finish_reason": FinishReason.LENGTH}
     samples = all_right(outcome=Outcome.NO_CODE, anomalies=(Anomaly.CONTEXT_FULL,), **cut)
