@@ -13,6 +13,7 @@ from itertools import islice
 
 from halo_forge.errors import pluralise, quote
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
@@ -22,7 +23,7 @@ from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
 from halo_forge.results.vacuous_tests import has_vacuous_test
-from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
+from halo_forge.types import Anomaly, Caveat, Feedback, JSONObject, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
 from halo_forge.verifiers.python.processes import runs_in_process
@@ -57,14 +58,15 @@ class _JudgedRun:
         """How many of all judged problems are affected, as text: ``2 of 8 problems``."""
         return f"{len(affected)} of {pluralise(self.result.total or 0, 'problem')}"
 
-    def has_sampling_options(self) -> bool:
-        """Whether options control the sampling, which they don't for a file of samples or a Python function."""
-        return "sampling" in self.result.run and self.result.setting("model", "engine") != "function"
-
     def problem_caveat(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
         counts = self.result.problems or {}
         return Caveat(kind, what, advice, len(problems), sum(counts[problem.id].n for problem in problems))
+
+
+def has_sampling_options(run: JSONObject) -> bool:
+    """Whether options control a run's sampling, which they don't for a file of samples or a Python function."""
+    return "sampling" in run and as_object(run.get("model")).get("engine") != "function"
 
 
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
@@ -375,7 +377,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         fix_format = f"{replies} reached the token limit, so raise --max-tokens"
     elif run.result.setting("sampling", "agent", "program") is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
-    elif run.has_sampling_options():
+    elif has_sampling_options(run.result.run):
         fix_format = f"try --agent-format {other_format}, or an --agent-config for that format"
     else:  # a Python function cannot call tools
         fix_format = "see in the report how the model writes its commands"
@@ -396,13 +398,14 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
 
 def step_limit_advice(result: Result) -> str:
     """What a higher step limit does for the episodes of `result` that ended at the limit."""
-    return "a higher --max-steps " + ("continues a benchmark run" if result.can_continue else "needs a new --output")
+    effect = "continues them, except in a training" if result.can_continue else "needs a new --output"
+    return f"a higher --max-steps {effect}"
 
 
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not run.problems or not run.has_sampling_options() or sampling.get("top_k") == 1:
+    if not run.problems or not has_sampling_options(run.result.run) or sampling.get("top_k") == 1:
         return
 
     def should_vary(problem: Problem) -> bool:
@@ -550,7 +553,7 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
 
 def _advice_by_source(run: _JudgedRun, advice: str) -> str:
     """How to allow more tokens: `advice`, unless the run has no options for that."""
-    return advice if run.has_sampling_options() else "sample them again with a higher token limit"
+    return advice if has_sampling_options(run.result.run) else "sample them again with a higher token limit"
 
 
 def _ids(ids: Sequence[str]) -> str:

@@ -29,6 +29,7 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"
 _EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteration)(?::.*)?)$", re.MULTILINE)
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
+_GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
 
 @dataclass(slots=True)
@@ -49,20 +50,22 @@ class FailureReasons:
             self._affected[key].add(sample)
             self._examples[key] = min(reason, self._examples.get(key, reason))  # independent of the order of judging
 
-    def most_common(self) -> CommonFailure | None:
-        """The reason for which nearly all samples failed, if there is one."""
+    def most_common(self, *, has_options: bool = True) -> CommonFailure | None:
+        """The reason for which nearly all samples failed, if any. Advice names sampling options if `has_options`."""
         if not self._affected:
             return None
         key, top = by_frequency(self._affected)[0]
         if top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
             return None
         reason, advice = self._examples[key]
+        if not has_options and _GENERATION_SETTING.search(advice):
+            advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
 
 
 def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tuple[str, str]]:
     """Yield (reason, advice) pairs for a failure, best first. Yields nothing if only the model is at fault."""
-    outcome = verdict.outcome
+    outcome, own_tokens = verdict.outcome, problem.sampling.max_tokens
     is_context_full = Anomaly.CONTEXT_FULL in (sample.anomalies or ())
     if verdict.passed:
         return
@@ -71,18 +74,18 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if sample.finish_reason in (FinishReason.REFUSED, FinishReason.FILTERED) or is_context_full:
         yield "the server refused, filtered or cut off the answer", "follow the advice of the caveat about that"
     if outcome is Outcome.NO_CODE and (sample.episode is not None or verdict.detail.startswith(NO_CHANGE)):
-        yield NO_CHANGE, "read some episodes in the HTML report, and see whether the agent's format suits the model"
+        yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
     if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
-        yield "the answer was cut at the token limit, and is no whole program", "sample them with a higher token limit"
+        yield "the answer was cut at the token limit, and is no whole program", _more("max_tokens", own_tokens)
     if not sample.text.strip():
-        yield "the answer is empty", "see whether the chat template, prompt style and stop sequences are right"
+        yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if outcome is Outcome.TIME_LIMIT:
         more_time = _more("time_limit", problem.limits.cpu_s)
         yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
     if outcome is Outcome.MEMORY_LIMIT:
         yield "the program ran out of memory", _more("memory_limit", problem.limits.memory_mb)
     if outcome is Outcome.NO_CODE:
-        yield "there is no code in the answer", "check the prompt style, and that the prompt asks for code"
+        yield "there is no code in the answer", "check that the prompt asks for code, and that --prompt-style is right"
     if outcome is Outcome.BAD_EDIT:
         yield "the edit cannot be applied", "see in a few samples whether they name the files as asked"
     if outcome is Outcome.OUTPUT_LIMIT:
@@ -113,7 +116,7 @@ def _advice(line: str, sample: Sample, outcome: Outcome) -> str:
     if line.startswith("ModuleNotFoundError"):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
     if line.startswith(("SyntaxError", "IndentationError")):  # no library or flag helps a script to parse
-        cause = "a stop sequence or the prompt style" if sample.episode is None else "the agent's way of writing files"
+        cause = "--stop or --prompt-style" if sample.episode is None else "the agent's way of writing files"
         return f"read some answers, and see whether {cause} leaves the code incomplete"
     if outcome is Outcome.COMPILE_ERROR:
         return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"

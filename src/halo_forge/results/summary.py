@@ -12,7 +12,7 @@ from halo_forge._util.text import natural_sort_key
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
-from halo_forge.results.caveats import find_caveats
+from halo_forge.results.caveats import find_caveats, has_sampling_options
 from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import Session
@@ -260,7 +260,7 @@ class Summary:
                 pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
-            common_failure=self._failures.most_common(),
+            common_failure=self._failures.most_common(has_options=has_sampling_options(run)),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=judged_by([tally.problem for tally in tallies]),

@@ -430,7 +430,7 @@ def test_another_agent_format_is_advised_only_in_a_way_that_is_accepted() -> Non
 def test_a_training_is_not_told_to_continue_its_episodes_because_it_refuses_another_step_limit() -> None:
     episode = Episode(AgentFormat.TEXT, "", "", (Step("ls"),), Ending.STEP_LIMIT)
     (caveat,) = result([judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, episode=episode)]).caveats
-    assert caveat.advice == "a higher --max-steps continues a benchmark run"
+    assert caveat.advice == "a higher --max-steps continues them, except in a training"
 
 
 def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:

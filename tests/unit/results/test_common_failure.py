@@ -31,7 +31,7 @@ PROBLEMS = [
 
 def found(
     outcome: Outcome, *details: str, text: str = "code", finish: FinishReason = FinishReason.STOP, passed: int = 0,
-    stdout: str | None = None, problems: int = 3, anomalies: tuple[Anomaly, ...] = (),
+    stdout: str | None = None, problems: int = 3, from_file: bool = False, anomalies: tuple[Anomaly, ...] = (),
     case_sensitive: bool = True, episode: Episode | None = None, **problem_fields: Any,
 ) -> CommonFailure | None:  # fmt: skip
     """What is found in 30 failures of different programs, each detail in its turn, and some that passed."""
@@ -49,7 +49,7 @@ def found(
         failures.add(problem, sample, verdict)
     for index in range(30, 30 + passed):
         failures.add(PROBLEMS[0], Sample("p0", index, "right"), Verdict("p0", index, Outcome.ACCEPTED, compiled=True))
-    return failures.most_common()
+    return failures.most_common(has_options=not from_file)
 
 
 RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.WRONG_ANSWER
@@ -94,7 +94,7 @@ def test_what_the_sample_says() -> None:
     assert empty.reason == "the answer is empty"
     cut = found(Outcome.NO_CODE, finish=FinishReason.LENGTH)
     assert cut is not None
-    assert "higher token limit" in cut.advice
+    assert "--max-tokens" in cut.advice
     assert found(Outcome.NO_CODE, text="", finish=FinishReason.LENGTH) == cut, "hidden thinking used all the tokens"
 
 
@@ -116,22 +116,15 @@ def test_a_missing_module_is_the_models_mistake_if_the_problem_brings_all_that_i
 def test_no_prompt_style_is_advised_because_the_run_may_have_it_or_refuse_it() -> None:
     failure = found(Outcome.NO_CODE)
     assert failure is not None
-    assert "prompt style" in failure.advice
+    assert "--prompt-style" in failure.advice
     assert "completion" not in failure.advice
 
 
-def test_no_option_that_generates_is_named_because_many_runs_refuse_it() -> None:
-    """For example a file of samples, a function as the model, fill-in-the-middle, or an agent's configuration."""
-    for failure in (
-        found(Outcome.NO_CODE),
-        found(Outcome.NO_CODE, text=""),
-        found(Outcome.NO_CODE, finish=FinishReason.LENGTH),
-        found(Outcome.NO_CODE, NO_CHANGE),
-        found(COMPILE, "SyntaxError: x"),
-    ):
+def test_samples_from_a_file_get_no_option_that_generates() -> None:
+    for failure in (found(Outcome.NO_CODE, from_file=True), found(COMPILE, "SyntaxError: x", from_file=True)):
         assert failure is not None
         assert "--" not in failure.advice
-    assert "--time-limit" in str(found(Outcome.TIME_LIMIT))
+    assert "--time-limit" in str(found(Outcome.TIME_LIMIT, from_file=True))
 
 
 def test_what_a_server_did_is_not_blamed_on_the_template_or_the_token_limit() -> None:
@@ -166,10 +159,10 @@ def test_the_skill_of_a_model_is_no_reason() -> None:
 def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
     failure = found(COMPILE, "SyntaxError: '(' was never closed (solution.py, line 1)")
     assert failure is not None
-    assert "stop sequence" in failure.advice
+    assert "--stop" in failure.advice
     of_agent = found(COMPILE, "SyntaxError: x", episode=Episode(AgentFormat.TOOLS, "", ""))
     assert of_agent is not None
-    assert "stop sequence" not in of_agent.advice
+    assert "--" not in of_agent.advice
 
 
 @pytest.mark.parametrize(
