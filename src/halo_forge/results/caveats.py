@@ -13,6 +13,7 @@ from itertools import islice
 
 from halo_forge.errors import pluralise, quote
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
@@ -22,7 +23,7 @@ from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
 from halo_forge.results.vacuous_tests import has_vacuous_test
-from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
+from halo_forge.types import Anomaly, Caveat, Feedback, JSONObject, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
 from halo_forge.verifiers.python.processes import runs_in_process
@@ -61,6 +62,11 @@ class _JudgedRun:
         """A caveat that concerns all samples of some problems."""
         counts = self.result.problems or {}
         return Caveat(kind, what, advice, len(problems), sum(counts[problem.id].n for problem in problems))
+
+
+def has_sampling_options(run: JSONObject) -> bool:
+    """Whether options control a run's sampling, which they don't for a file of samples or a Python function."""
+    return "sampling" in run and as_object(run.get("model")).get("engine") != "function"
 
 
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
@@ -365,14 +371,16 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn about failed episodes that a limit or the agent program ended early, since another setting may help."""
     if (agent := run.result.agent) is None:
         return
-    is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    other_format = "tools" if run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
         fix_format = f"{replies} reached the token limit, so raise --max-tokens"
     elif run.result.setting("sampling", "agent", "program") is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
-    else:
-        fix_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
+    elif has_sampling_options(run.result.run):
+        fix_format = f"try --agent-format {other_format}, or an --agent-config for that format"
+    else:  # a Python function cannot call tools
+        fix_format = "see in the report how the model writes its commands"
     for ending, how, advice in (
         (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
@@ -390,15 +398,14 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
 
 def step_limit_advice(result: Result) -> str:
     """What a higher step limit does for the episodes of `result` that ended at the limit."""
-    return "a higher --max-steps " + ("continues them" if result.can_continue else "needs a new --output")
+    effect = "continues them, except in a training" if result.can_continue else "needs a new --output"
+    return f"a higher --max-steps {effect}"
 
 
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not run.problems or sampling is None or sampling.get("top_k") == 1:
-        return
-    if run.result.setting("model", "engine") == "function":  # the temperature of a Python function is unknown
+    if not run.problems or not has_sampling_options(run.result.run) or sampling.get("top_k") == 1:
         return
 
     def should_vary(problem: Problem) -> bool:
@@ -545,8 +552,8 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
 
 
 def _advice_by_source(run: _JudgedRun, advice: str) -> str:
-    """How to allow more tokens: `advice`, unless the samples came from a file."""
-    return advice if "sampling" in run.result.run else "sample them again with a higher token limit"
+    """How to allow more tokens: `advice`, unless the run has no options for that."""
+    return advice if has_sampling_options(run.result.run) else "sample them again with a higher token limit"
 
 
 def _ids(ids: Sequence[str]) -> str:

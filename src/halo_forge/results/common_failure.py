@@ -50,15 +50,15 @@ class FailureReasons:
             self._affected[key].add(sample)
             self._examples[key] = min(reason, self._examples.get(key, reason))  # independent of the order of judging
 
-    def most_common(self, *, from_file: bool = False) -> CommonFailure | None:
-        """The reason for which nearly all samples failed, if there is one. Samples `from_file` get other advice."""
+    def most_common(self, *, has_options: bool = True) -> CommonFailure | None:
+        """The reason for which nearly all samples failed, if any. Advice names sampling options if `has_options`."""
         if not self._affected:
             return None
         key, top = by_frequency(self._affected)[0]
         if top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
             return None
         reason, advice = self._examples[key]
-        if from_file and _GENERATION_SETTING.search(advice):
+        if not has_options and _GENERATION_SETTING.search(advice):
             advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
 

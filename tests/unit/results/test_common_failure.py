@@ -49,7 +49,7 @@ def found(
         failures.add(problem, sample, verdict)
     for index in range(30, 30 + passed):
         failures.add(PROBLEMS[0], Sample("p0", index, "right"), Verdict("p0", index, Outcome.ACCEPTED, compiled=True))
-    return failures.most_common(from_file=from_file)
+    return failures.most_common(has_options=not from_file)
 
 
 RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.WRONG_ANSWER
