@@ -96,17 +96,16 @@ def encode_conversation(tokenizer: PromptTokenizer, conversation: Conversation) 
 
 def plain_example(tokenizer: PromptTokenizer, prompt: list[int], answer: str) -> Example:
     """The example in which the text `answer` and the end token follow `prompt`."""
-    if has_end_token(tokenizer, answer):
-        answer = answer.rstrip()  # chat templates put a line break after the end token
-    ids = tokenizer.encode_continuation(_continue_thinking(tokenizer.think_prefix(prompt), answer))
-    while ids and ids[-1] in tokenizer.eos_token_ids:
-        ids.pop()  # the data may already contain the end token
-    return Example(tuple(prompt), with_end(tokenizer, ids))
+    text = _continue_thinking(tokenizer.think_prefix(prompt), without_end(tokenizer, answer))
+    return Example(tuple(prompt), with_end(tokenizer, tokenizer.encode_continuation(text)))
 
 
-def has_end_token(tokenizer: PromptTokenizer, text: str) -> bool:
-    """Whether `text` ends with an end token, apart from white space."""
-    return text.rstrip().endswith(tuple(map(tokenizer.token_text, tokenizer.eos_token_ids)))
+def without_end(tokenizer: PromptTokenizer, text: str) -> str:
+    """`text` without the end tokens that the data has put after it, and without the white space after each."""
+    for token in map(tokenizer.token_text, tokenizer.eos_token_ids):
+        if token and text.rstrip().endswith(token):
+            return without_end(tokenizer, text.rstrip().removesuffix(token))
+    return text
 
 
 def shows_tools(tokenizer: PromptTokenizer, tools: Sequence[JSONObject], messages: list[JSONObject], name: str) -> bool:

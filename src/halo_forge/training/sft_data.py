@@ -43,8 +43,8 @@ from halo_forge.training.conversations import (
     Encoded,
     Unlearnable,
     encode_conversation,
-    has_end_token,
     plain_example,
+    without_end,
 )
 from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
@@ -304,7 +304,7 @@ class _Reader:
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation(replace(record, data={"messages": messages}))
         first, *rest = self._raw_tokens(text)
-        answer = tuple(rest) if has_end_token(self.tokenizer, text) else with_end(self.tokenizer, rest)
+        answer = with_end(self.tokenizer, rest) if without_end(self.tokenizer, text) == text else tuple(rest)
         if not answer:
             raise _UnusableRow("'text' has only an end token; leave the row out")
         return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
@@ -332,6 +332,9 @@ class _Reader:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
                 raise self.source.invalid(f"{what}; add the definitions that the model is to get in its prompt", record)
         messages = [message.for_template() for message in data.messages]
+        for earlier in messages[:-1]:
+            if earlier["role"] == "assistant":  # the template adds its end token
+                earlier["content"] = without_end(self.tokenizer, earlier["content"])
         answers = _answer_positions(data.messages)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         encoded = encode_conversation(self.tokenizer, conversation)
