@@ -130,7 +130,7 @@ def _train(
         problems = replace(problems, problems=without_own_tests(str(spec.data), problems.problems, listener))
         data = _references(problems, tokenizer, context_length(base), listener, cancel)
     examples = data.examples
-    for line in (*data.notes, *_shown_example(tokenizer, examples[0])):
+    for line in (*data.notes, *remark_lines(data.remarks), *_shown_example(tokenizer, examples[0])):
         listener(Note(line))
     settings = spec.train_settings(spec.seed)
     settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
@@ -150,8 +150,6 @@ def _train(
     sequences = "" if answers == len(examples) else f" in {pluralise(len(examples), 'sequence')}"
     tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
     listener(Note(f"{pluralise(answers, 'answer')} to learn{sequences}, {pluralise(tokens, 'token')} in the loss"))
-    for line in remark_lines(data.remarks):
-        listener(Note(line))
     wall_s = trainer.train(base, paths, settings, learned=data.fingerprints)
     return {
         "halo_forge": __version__,

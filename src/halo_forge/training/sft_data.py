@@ -317,20 +317,18 @@ class _Reader:
     def _conversation(self, record: Record) -> Encoded:
         data = checked(ConversationRecord, record, self.source)
         if self.tokenizer.style is not PromptStyle.CHAT:
-            what = "'messages' need a chat model and --prompt-style chat; otherwise give 'prompt' and 'completion'"
-            raise self.source.invalid(what, record)
+            what = "'messages' need a chat model and --prompt-style chat"
+            raise UnreadableRow(f"{what}; otherwise give 'prompt' and 'completion'")
         questions = [message.content for message in data.messages if message.role == "user"]
         if any(map(TURN_START.match, questions)):
             what = "a prompt is written in a chat template already, and would get the model's template too"
-            raise self.source.invalid(
-                f"{what}; give its plain text, or a 'prompt' with --prompt-style completion", record
-            )
+            raise UnreadableRow(f"{what}; give its plain text, or a 'prompt' with --prompt-style completion")
         for position, message in enumerate(data.messages):
             if message.tool_calls and message.role != "assistant":
-                raise self.source.invalid(f"'messages[{position}]' has tool calls; give it the role assistant", record)
+                raise UnreadableRow(f"'messages[{position}]' has tool calls; give it the role assistant")
             if message.tool_calls and not data.tools:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
-                raise self.source.invalid(f"{what}; add the definitions that the model is to get in its prompt", record)
+                raise UnreadableRow(f"{what}; add the definitions that the model is to get in its prompt")
         messages = [message.for_template() for message in data.messages]
         for earlier in messages[:-1]:
             if earlier["role"] == "assistant":  # the template adds its end token
