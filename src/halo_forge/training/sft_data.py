@@ -197,7 +197,7 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
 
     try:
         for number, row in enumerate(datasets.load_dataset(name, split="train"), start=1):
-            yield Record(number, without_null(row), unit="row")
+            yield Record(number, without_null(row), unit="row", columns=list(row))
     except Exception as error:  # the library passes on any exception of its own dependencies
         raise source.invalid(
             f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file"
@@ -221,8 +221,8 @@ class _Reader:
         good_rows = bad_rows = 0
         for record in records:
             stop_if_cancelled(cancel)
-            row = Row(record.data, self.columns)
-            absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
+            row = Row(record.data, self.columns, record.columns)
+            absent -= row.names
             try:
                 encoded = Encoded() if row.is_bad() else self._encode(row, record)
             except _UnusableRow as error:

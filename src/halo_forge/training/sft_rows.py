@@ -60,12 +60,15 @@ class Row:
     """A row whose columns may have any letter case.
 
     Attributes:
+        names: all columns in lower case, also the empty ones. Those of a spreadsheet are in its `header`.
         unread: the columns that have a value and have not been used so far, by their names in lower case.
     """
 
-    def __init__(self, data: JSONObject, columns: Columns | None = None) -> None:
+    def __init__(self, data: JSONObject, columns: Columns | None = None, header: Sequence[str] = ()) -> None:
         self._columns = columns
-        data = {name: value for name, value in _with_only_instance(data).items() if not _is_missing(value)}
+        data = _with_only_instance(data)
+        self.names = {name.lower() for name in (*header, *data)}
+        data = {name: value for name, value in data.items() if not _is_missing(value)}
         self._cells = {name.lower(): value for name, value in data.items()}
         self._text = str(self._cells.get("text", ""))
         self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
@@ -125,7 +128,8 @@ class Row:
         return self._cells[name] if self.unread.pop(name, None) else None
 
     def _answer(self) -> Any:
-        columns = ["completion"] if "completion" in self._cells else list(filter(_ANSWER.fullmatch, self._cells))
+        others = sorted(filter(_ANSWER.fullmatch, self.names - {"completion"}))
+        columns = ["completion"] if "completion" in self._cells else others
         names = self._present(columns)
         has_text = any(isinstance(self._cells[name], str) for name in names)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
