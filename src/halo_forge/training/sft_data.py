@@ -256,7 +256,11 @@ class _Reader:
         return all_encoded
 
     def _encode(self, row: Row, record: Record) -> Encoded:
-        record = replace(record, data=row.converted(as_chat=self.tokenizer.style is PromptStyle.CHAT))
+        def is_templated(prompt: str) -> bool:  # then it has its system prompt already
+            return TURN_START.match(prompt) is not None or self._is_in_own_template(prompt, record)
+
+        as_chat = self.tokenizer.style is PromptStyle.CHAT
+        record = replace(record, data=row.converted(as_chat=as_chat, is_templated=is_templated))
         if "messages" in record.data:
             encoded = self._conversation(record)
         else:

@@ -9,7 +9,7 @@ import contextlib
 import json
 import math
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from halo_forge.errors import UserError
@@ -78,7 +78,7 @@ class Row:
         marks = [name for name in _MARKS if name not in named and _as_flag(self._cells.get(name)) is not None]
         return not all(_as_flag(self._take(name)) for name in marks)
 
-    def converted(self, *, as_chat: bool) -> JSONObject:
+    def converted(self, *, as_chat: bool, is_templated: Callable[[str], object] = TURN_START.match) -> JSONObject:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
@@ -100,8 +100,8 @@ class Row:
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        is_plain = isinstance(question, str) and not TURN_START.match(question)  # a template has its own system prompt
-        if as_chat and is_plain and isinstance(answer, str) and self._present((*_SYSTEM_PROMPTS, "history")):
+        is_pair = isinstance(question, str) and isinstance(answer, str)
+        if as_chat and is_pair and self._present((*_SYSTEM_PROMPTS, "history")) and not is_templated(question):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
