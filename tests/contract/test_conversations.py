@@ -312,6 +312,12 @@ def test_thinking_that_is_empty_or_also_in_the_text_changes_nothing(
     assert read([{"messages": [question, reply | {THOUGHT: thought}]}], student(template), tmp_path) == without
 
 
+def test_a_prompt_in_the_models_own_template_gets_no_system_prompt(student: Student, tmp_path: Path) -> None:
+    tokenizer = student("glm4_7")
+    row = {"prompt": tokenizer.render_messages([{"role": "user", "content": "q"}], (), ""), "completion": "a"}
+    assert read([row | {"system": "s"}], tokenizer, tmp_path).examples == read([row], tokenizer, tmp_path).examples
+
+
 def test_a_refused_prompt_with_tools_is_named_by_its_line(student: Student, tmp_path: Path) -> None:
     row = row_with_other_tools()
     row["messages"][3]["weight"] = 0

@@ -213,8 +213,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     advice = "choose another --output, or keep it aside with --fresh"
     try:
         record = json.loads(paths.record.read_bytes())
-        by_hash = all(identity.get("data_sha256") for identity in (record["asked"], requested))
-        changes = differences(_comparable(record["asked"], by_hash), _comparable(requested, by_hash))
+        changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:
             trained = record["training"]
@@ -231,8 +230,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
         raise StoreError(f"{paths.root} was trained from an earlier version of {requested['model']}; {advice}")
 
 
-def _comparable(identity: JSONObject, by_hash: bool) -> JSONObject:
-    """The identity without what may differ for the same model, such as how it and the data file were typed."""
-    data = {"data": None} if by_hash else {}
+def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:
+    """The identity without what may differ from `other` for the same model, such as how its paths were typed."""
+    data = {"data": None} if identity.get("data_sha256") and other.get("data_sha256") else {}
     model = {"model": None, "base": os.path.realpath(identity["base"])}  # a relative path starts at the current folder
     return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

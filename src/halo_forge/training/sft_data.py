@@ -180,14 +180,13 @@ def as_problem_set(name: str) -> ProblemSet | None:
     without_answers = {
         key: value for key, value in first.data.items() if key in _REFERENCE_KEYS or not has_answers(key)
     }
-    has_answer = len(without_answers) < len(first.data)
+    if len(without_answers) == len(first.data):
+        return load_problems(name)
     try:
         problems = load_problems(name)
     except ProblemFileError:
-        if not has_answer:
-            raise
         return None  # answers that come with some tests
-    if has_answer and has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
+    if has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
         return None  # the same, with tests that happen to be valid
     return problems
 
@@ -199,9 +198,8 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
         for number, row in enumerate(datasets.load_dataset(name, split="train"), start=1):
             yield Record(number, without_null(row), unit="row", columns=list(row))
     except Exception as error:  # the library passes on any exception of its own dependencies
-        raise source.invalid(
-            f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file"
-        ) from error
+        what = f"no file, and the hub gave no data set: {first_line(error)}"
+        raise source.invalid(f"{what}; give a JSONL file") from error
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,11 +254,8 @@ class _Reader:
         return all_encoded
 
     def _encode(self, row: Row, record: Record) -> Encoded:
-        def is_templated(prompt: str) -> bool:  # then it has its system prompt already
-            return TURN_START.match(prompt) is not None or self._is_in_own_template(prompt, record)
-
         as_chat = self.tokenizer.style is PromptStyle.CHAT
-        record = replace(record, data=row.converted(as_chat=as_chat, is_templated=is_templated))
+        record = replace(record, data=row.converted(as_chat, lambda prompt: self._is_in_own_template(prompt, record)))
         if "messages" in record.data:
             encoded = self._conversation(record)
         else:

@@ -78,7 +78,7 @@ class Row:
         marks = [name for name in _MARKS if name not in named and _as_flag(self._cells.get(name)) is not None]
         return not all(_as_flag(self._take(name)) for name in marks)
 
-    def converted(self, *, as_chat: bool, is_templated: Callable[[str], object] = TURN_START.match) -> JSONObject:
+    def converted(self, as_chat: bool, in_own_template: Callable[[str], bool]) -> JSONObject:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
@@ -100,15 +100,15 @@ class Row:
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        is_pair = isinstance(question, str) and isinstance(answer, str)
-        if as_chat and is_pair and self._present((*_SYSTEM_PROMPTS, "history")) and not is_templated(question):
+        is_plain = isinstance(question, str) and isinstance(answer, str) and not TURN_START.match(question)
+        if as_chat and is_plain and self._present((*_SYSTEM_PROMPTS, "history")) and not in_own_template(question):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
             for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
                 if not isinstance(pair, list) or len(pair) != 2:
                     raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
                 turns += _turns("user", pair[0]) + _turns("assistant", pair[1])
-            return self._conversation(turns)
+            return self._conversation(turns)  # a prompt in a template has its system prompt and history already
         if not as_chat and isinstance(question, str) and question != self._cells.get("prompt"):
             question += "\n"  # only a `prompt` is written so that its answer can follow at once
         return {"prompt": question, "completion": answer}
@@ -140,9 +140,8 @@ class Row:
         texts = {name: str(self._cells[name]).strip() for name in names}
         longest = max(names, key=lambda name: len(texts[name]))
         if other := next((name for name in names if texts[name] not in texts[longest]), None):
-            raise UnreadableRow(
-                f"both '{longest}' and '{other}' may be the answer; rename the right one to 'completion'"
-            )
+            what = f"both '{longest}' and '{other}' may be the answer"
+            raise UnreadableRow(f"{what}; rename the right one to 'completion'")
         match answer := self._take(longest):
             case [str(only)]:
                 return only

@@ -122,6 +122,11 @@ def test_an_end_that_is_written_out_is_there_once(file: Callable[..., str], word
     assert [answer for _, answer in shown(read(name, words))] == ["a|", "a|", "a|b|"]
 
 
+def test_an_earlier_answer_gets_its_end_only_from_the_template(file: Callable[..., str]) -> None:
+    ended = [turn | {"content": turn["content"] + "|\n"} if turn["role"] == "assistant" else turn for turn in TURNS]
+    assert read(file({"messages": ended})) == read(file({"messages": TURNS}))
+
+
 def test_a_model_without_an_end(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Letters, "eos_token_id", None)
     assert shown(read(file(PAIR))) == [("[u:q]", "a")]
@@ -261,7 +266,7 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
     whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
-    assert row.converted(as_chat=True) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
+    assert row.converted(True, lambda _: False) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
 
 def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., str]) -> None:
@@ -274,6 +279,23 @@ def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., st
 def test_an_empty_named_column_is_called_by_its_name(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match="1: 'say' is missing; fill it, or leave the row out"):
         read_named(file({"id": 1, "ask": "q", "say": ""}), "ask", "say")
+
+
+def test_a_named_column_of_an_instance_may_be_empty(file: Callable[..., str]) -> None:
+    rows = file({"instruction": "q", "instances": [{"input": "", "output": "a"}]})
+    assert read_named(rows, "instruction input", "output") == [("[u:q]", "a|")]
+
+
+@pytest.mark.parametrize(
+    "lines", [("text,code", "q,"), ("instruction,output,text", "q,,q:"), ({"text": "q", "Code": None},)]
+)
+def test_a_question_without_its_answer_is_not_learned_as_a_text(file: Callable[..., str], lines: Any) -> None:
+    with pytest.raises(SampleFileError, match="'completion' is empty"):
+        read(file(*lines))
+
+
+def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
+    assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
 
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
