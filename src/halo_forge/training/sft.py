@@ -130,7 +130,7 @@ def _train(
         problems = replace(problems, problems=without_own_tests(str(spec.data), problems.problems, listener))
         data = _references(problems, tokenizer, context_length(base), listener, cancel)
     examples = data.examples
-    for line in (*data.notes, *_shown_example(tokenizer, examples[0])):
+    for line in (*data.notes, *remark_lines(data.remarks), *_shown_example(tokenizer, examples[0])):
         listener(Note(line))
     settings = spec.train_settings(spec.seed)
     settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
@@ -150,8 +150,6 @@ def _train(
     sequences = "" if answers == len(examples) else f" in {pluralise(len(examples), 'sequence')}"
     tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
     listener(Note(f"{pluralise(answers, 'answer')} to learn{sequences}, {pluralise(tokens, 'token')} in the loss"))
-    for line in remark_lines(data.remarks):
-        listener(Note(line))
     wall_s = trainer.train(base, paths, settings, learned=data.fingerprints)
     return {
         "halo_forge": __version__,
@@ -215,7 +213,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     advice = "choose another --output, or keep it aside with --fresh"
     try:
         record = json.loads(paths.record.read_bytes())
-        changes = differences(_comparable_identity(record["asked"]), _comparable_identity(requested))
+        changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:
             trained = record["training"]
@@ -232,8 +230,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
         raise StoreError(f"{paths.root} was trained from an earlier version of {requested['model']}; {advice}")
 
 
-def _comparable_identity(identity: JSONObject) -> JSONObject:
-    """The identity without what may differ for the same model, such as how it and the data file were typed."""
-    data = {"data": None} if identity.get("data_sha256") else {}
+def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:
+    """The identity without what may differ from `other` for the same model, such as how its paths were typed."""
+    data = {"data": None} if identity.get("data_sha256") and other.get("data_sha256") else {}
     model = {"model": None, "base": os.path.realpath(identity["base"])}  # a relative path starts at the current folder
     return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

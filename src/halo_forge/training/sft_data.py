@@ -43,8 +43,8 @@ from halo_forge.training.conversations import (
     Encoded,
     Unlearnable,
     encode_conversation,
-    has_end_token,
     plain_example,
+    without_end,
 )
 from halo_forge.training.examples import Example, with_end
 from halo_forge.training.held_out import is_known_set, refuse_test_set
@@ -180,14 +180,13 @@ def as_problem_set(name: str) -> ProblemSet | None:
     without_answers = {
         key: value for key, value in first.data.items() if key in _REFERENCE_KEYS or not has_answers(key)
     }
-    has_answer = len(without_answers) < len(first.data)
+    if len(without_answers) == len(first.data):
+        return load_problems(name)
     try:
         problems = load_problems(name)
     except ProblemFileError:
-        if not has_answer:
-            raise
         return None  # answers that come with some tests
-    if has_answer and has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
+    if has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
         return None  # the same, with tests that happen to be valid
     return problems
 
@@ -197,11 +196,10 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
 
     try:
         for number, row in enumerate(datasets.load_dataset(name, split="train"), start=1):
-            yield Record(number, without_null(row), unit="row")
+            yield Record(number, without_null(row), unit="row", columns=list(row))
     except Exception as error:  # the library passes on any exception of its own dependencies
-        raise source.invalid(
-            f"no file, and the hub gave no data set: {first_line(error)}; give a JSONL file"
-        ) from error
+        what = f"no file, and the hub gave no data set: {first_line(error)}"
+        raise source.invalid(f"{what}; give a JSONL file") from error
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,8 +219,8 @@ class _Reader:
         good_rows = bad_rows = 0
         for record in records:
             stop_if_cancelled(cancel)
-            row = Row(record.data, self.columns)
-            absent.difference_update(map(str.lower, (*record.columns, *record.data, *row.unread)))
+            row = Row(record.data, self.columns, record.columns)
+            absent -= row.names
             try:
                 encoded = Encoded() if row.is_bad() else self._encode(row, record)
             except _UnusableRow as error:
@@ -256,7 +254,8 @@ class _Reader:
         return all_encoded
 
     def _encode(self, row: Row, record: Record) -> Encoded:
-        record = replace(record, data=row.converted(as_chat=self.tokenizer.style is PromptStyle.CHAT))
+        as_chat = self.tokenizer.style is PromptStyle.CHAT
+        record = replace(record, data=row.converted(as_chat, lambda prompt: self._is_in_own_template(prompt, record)))
         if "messages" in record.data:
             encoded = self._conversation(record)
         else:
@@ -304,7 +303,7 @@ class _Reader:
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation(replace(record, data={"messages": messages}))
         first, *rest = self._raw_tokens(text)
-        answer = tuple(rest) if has_end_token(self.tokenizer, text) else with_end(self.tokenizer, rest)
+        answer = with_end(self.tokenizer, rest) if without_end(self.tokenizer, text) == text else tuple(rest)
         if not answer:
             raise _UnusableRow("'text' has only an end token; leave the row out")
         return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
@@ -317,21 +316,22 @@ class _Reader:
     def _conversation(self, record: Record) -> Encoded:
         data = checked(ConversationRecord, record, self.source)
         if self.tokenizer.style is not PromptStyle.CHAT:
-            what = "'messages' need a chat model and --prompt-style chat; otherwise give 'prompt' and 'completion'"
-            raise self.source.invalid(what, record)
+            what = "'messages' need a chat model and --prompt-style chat"
+            raise UnreadableRow(f"{what}; otherwise give 'prompt' and 'completion'")
         questions = [message.content for message in data.messages if message.role == "user"]
         if any(map(TURN_START.match, questions)):
             what = "a prompt is written in a chat template already, and would get the model's template too"
-            raise self.source.invalid(
-                f"{what}; give its plain text, or a 'prompt' with --prompt-style completion", record
-            )
+            raise UnreadableRow(f"{what}; give its plain text, or a 'prompt' with --prompt-style completion")
         for position, message in enumerate(data.messages):
             if message.tool_calls and message.role != "assistant":
-                raise self.source.invalid(f"'messages[{position}]' has tool calls; give it the role assistant", record)
+                raise UnreadableRow(f"'messages[{position}]' has tool calls; give it the role assistant")
             if message.tool_calls and not data.tools:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
-                raise self.source.invalid(f"{what}; add the definitions that the model is to get in its prompt", record)
+                raise UnreadableRow(f"{what}; add the definitions that the model is to get in its prompt")
         messages = [message.for_template() for message in data.messages]
+        for earlier in messages[:-1]:
+            if earlier["role"] == "assistant":  # the template adds its end token
+                earlier["content"] = without_end(self.tokenizer, earlier["content"])
         answers = _answer_positions(data.messages)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         encoded = encode_conversation(self.tokenizer, conversation)
