@@ -112,7 +112,7 @@ def _parse_line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
             raise ModelError(f"{path}:{number}: '{key}' is a whole number from 0 to {MAX_SAMPLE_TOKENS}")
     if type(line.get("try", 1)) is not int or line.get("try", 1) < 1:
         raise ModelError(f"{path}:{number}: 'try' is a whole number, 1 or more")
-    for key in ("problem_id", "text"):
-        if not isinstance(line.get(key), str):
+    for key, types in (("problem_id", (str, int)), ("text", (str,))):
+        if type(line.get(key)) not in types:
             raise ModelError(f"{path}:{number}: no '{key}'; give the problem's id and the answer's text")
     return dict(line)

@@ -56,6 +56,11 @@ def test_completion_style_marks_the_text(tmp_path: Path) -> None:
     assert answers(write(tmp_path, LINES), problem, 1, settings)[0].form is SampleForm.COMPLETION
 
 
+def test_an_id_may_be_a_number_as_in_a_file_of_problems(tmp_path: Path) -> None:
+    path = write(tmp_path, '{"problem_id": 7, "text": "x"}')
+    assert answers(path, Problem("7", "Do it.", Language.C), 1)[0].text == "x"
+
+
 def test_the_file_is_part_of_what_the_model_is(tmp_path: Path) -> None:
     one = ScriptedSampler.from_file(write(tmp_path, LINES), SETTINGS).info
     other = ScriptedSampler.from_file(write(tmp_path, LINES + " \n"), SETTINGS).info
