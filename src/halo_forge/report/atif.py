@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.report.agent_text import is_agent
-from halo_forge.results.companion_files import files_of_result
+from halo_forge.results.companion_files import files_of_result, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.solvers.conversation import tools_of
 from halo_forge.store import JudgedSample, Scope, read_samples_file
@@ -31,7 +31,7 @@ def episodes_of(result: Result) -> Iterator[JudgedSample]:
         )
     if not samples.exists():
         raise ResultFileError(f"--atif: the samples of {quote_path(result.path)} are not beside it; copy all its files")
-    in_scope = Scope(result.problems or {}, result.setting("samples")).of(read_samples_file(samples))
+    in_scope = Scope(with_stored_ids(result).problems or {}, result.setting("samples")).of(read_samples_file(samples))
     return (judged for judged in in_scope if judged.sample.episode is not None)
 
 

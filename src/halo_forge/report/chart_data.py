@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.checks import common_problems
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.results.companion_files import ResultEvidence, joined_id
+from halo_forge.results.companion_files import ResultEvidence, joined_id, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate, Outcome
@@ -81,7 +81,7 @@ def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
         problems = {
             joined_id(benchmark, name): count.model_copy(update={"category": benchmark})
             for benchmark, result in results.items()
-            for name, count in (first_try(result).problems or {}).items()
+            for name, count in (with_stored_ids(first_try(result)).problems or {}).items()
         }
         outcomes = sum((Counter(result.outcomes) for result in results.values()), Counter[str]())
         joined.append(Result.model_construct(name=model, pass_at_k={}, problems=problems, outcomes=dict(outcomes)))

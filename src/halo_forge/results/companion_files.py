@@ -13,7 +13,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_records
-from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
@@ -23,6 +22,7 @@ from halo_forge.results.tries import first_try
 from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import RunFiles, Scope, read_samples_file
+from halo_forge.store.identity import read_identity
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -77,6 +77,17 @@ def files_of_result(result: Result | Path) -> RunFiles:
         raise ResultFileError(f"{quote_path(path)} is not the result of a run, so it has no samples") from None
 
 
+def with_stored_ids(result: Result) -> Result:
+    """`result` with the ids in its run's files. Its own have ``~`` for the home directory, but the hashes are equal."""
+    with suppress(HaloForgeError, OSError):  # often only the result was copied
+        match read_identity(files_of_result(result)):
+            case {"problems": {"hashes": dict(hashes)}} if result.problems:
+                ids = {digest: name for name, digest in hashes.items()}
+                problems = {ids.get(count.hash, name): count for name, count in result.problems.items()}
+                return result.model_copy(update={"problems": problems})
+    return result
+
+
 def evidence_of(result: Result) -> ResultEvidence:
     """The samples and problems that are stored beside `result`."""
     result = first_try(result)
@@ -124,8 +135,8 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
         files = files_of_result(result)
-        problems, counted = stored_problems(files, gaps=[]), result.problems or {}
-        scope = scope_of(result, stored_ids=(name for name in problems if without_home(name) in counted))
+        problems = stored_problems(files, gaps=[])
+        scope = scope_of(with_stored_ids(result), stored_ids=())
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
             outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
             if outline is not None:
@@ -166,8 +177,7 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
         return
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
-    judged, passed = Counter(without_home(judged)), Counter(without_home(passed))  # as a result file has the ids
-    counts = without_home(dict(result.problems or {}))
+    counts = with_stored_ids(result).problems or {}
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
-from halo_forge.results.companion_files import files_of_result, stored_problems
+from halo_forge.results.companion_files import files_of_result, stored_problems, with_stored_ids
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
@@ -108,7 +108,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         playing = {index: follower.steps((name, index)) for name, index in sorted(follower.playing)}
     except OSError as error:
         raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
-    known_ids = [*problems, *(result.problems or ())]
+    known_ids = [*problems, *(with_stored_ids(result).problems or ())]
     if problem_id not in known_ids and not (first_tries or waiting or playing):
         raise _no_such_problem(result, problem_id, known_ids)
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)

@@ -8,7 +8,7 @@ from enum import Enum
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.results.companion_files import files_of_result, lacks_tries, stored_problems
+from halo_forge.results.companion_files import files_of_result, lacks_tries, stored_problems, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try, tries_of
 from halo_forge.solvers.conversation import conversation
@@ -21,7 +21,7 @@ _OMITTED_FIELDS = ("token_ids", "program", "episode")  # not useful in a table, 
 
 def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
     """One dict per sample of `result`, with its verdict; see `Result.records`."""
-    result = first_try(result)
+    result = with_stored_ids(first_try(result))
     files = files_of_result(result)
     if not files.samples.exists() or (later_tries and lacks_tries(result, files)):
         raise ResultFileError(f"the samples of {quote_path(result.path)} are not beside it; copy all files of the run")

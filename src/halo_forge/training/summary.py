@@ -16,6 +16,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison.build import paired
 from halo_forge.comparison.checks import setting_differences
 from halo_forge.comparison.types import Direction
@@ -83,7 +84,7 @@ def _count_samples(result: Path, is_counted: Callable[[JudgedSample], bool], sam
             continue
         n, c = counts.get(judged.sample.problem_id, (0, 0))
         counts[judged.sample.problem_id] = (n + 1, c + is_counted(judged))
-    return counts
+    return without_home(counts)  # as a result has the ids
 
 
 def _read(path: Path) -> Result:
@@ -327,8 +328,9 @@ def record_groups(result: Path, concepts: dict[str, str]) -> None:
     """Record in a test's result which problems share a concept, so that every comparison counts them as one."""
     data = json.loads(result.read_bytes())
     members: dict[str, list[str]] = {}
-    for name in data["problems"]:
-        members.setdefault(concepts[name], []).append(name)
+    for name, concept in without_home(concepts).items():  # as the result has the ids
+        if name in data["problems"]:
+            members.setdefault(concept, []).append(name)
     groups = {name: min(names) for names in members.values() if len(names) > 1 for name in names}
     if any(data["problems"][name].get("group") != group for name, group in groups.items()):
         for name, group in groups.items():

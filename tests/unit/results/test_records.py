@@ -13,12 +13,13 @@ from halo_forge.cli.handlers.report import files_of, report_results
 from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.jsonl import to_stored
+from halo_forge.report.atif import episodes_of
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.inspecting import overview_of, samples_of
-from halo_forge.results.schema import LaterTry, Result, RunState, Unfinished
+from halo_forge.results.schema import AgentCount, LaterTry, Result, RunState, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Language, Outcome, Problem
@@ -157,13 +158,14 @@ def test_samples_belong_to_a_result_that_has_shortened_their_ids(
     monkeypatch.setenv("HOME", str(tmp_path))
     name = str(tmp_path / "a.py")
     episode = Episode(AgentFormat.TOOLS, "", "", (), Ending.FINISHED)
-    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+    with RunStore.open(tmp_path / "x.json", {**IDENTITY, "problems": {"hashes": {name: "1"}}}) as store:
         store.write_problems([to_stored(Problem(name, "Do it.", Language.PYTHON))])
         judge(store, replace(sample(0, name), episode=episode), Outcome.WRONG_ANSWER)
-        store.write_result({"pass_at_k": {}, "problems": {"~/a.py": {"n": 1, "c": 0}}})
+        store.write_result({"pass_at_k": {}, "problems": {"~/a.py": {"n": 1, "c": 0, "hash": "1"}}})
     (result,) = load_results([tmp_path / "x.json"]).results
     assert evidence_of(result).gaps == ()
     assert len(list(stored_outlines(result))) == 1
+    assert len(list(episodes_of(result.model_copy(update={"agent": AgentCount.model_construct()})))) == 1
 
 
 def test_a_file_of_tries_that_was_copied_in_part_is_noticed(result: Result, tmp_path: Path) -> None:

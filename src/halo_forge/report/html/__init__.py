@@ -26,6 +26,7 @@ from collections.abc import Callable, Sequence
 from importlib import resources
 
 import jinja2
+from jinja2.utils import htmlsafe_json_dumps
 from markupsafe import Markup
 
 from halo_forge._util.privacy import without_home
@@ -64,7 +65,7 @@ def evidences_of(
 def to_html(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> bytes:
     """The HTML report of one result, or of several side by side. `evidences` has one entry per row."""
     packed = pack(comparison, evidences)
-    return _page(_content(comparison, evidences, packed.cuts), _SCRIPTS, packed.index, packed.blocks)
+    return _page(_content(comparison, evidences, packed.cuts), _SCRIPTS, without_home(packed.index), packed.blocks)
 
 
 def to_served_html(
@@ -122,7 +123,7 @@ def _page(
         colour=colour,
         Severity=Severity,
         content=content,
-        index=index,
+        index=None if index is None else _Verbatim(htmlsafe_json_dumps(index, separators=(",", ":"))),
         has_list=has_list,
         baseline=baseline,
         pause_s=pause_s,
@@ -144,7 +145,6 @@ def _template() -> jinja2.Template:
         lstrip_blocks=True,
         finalize=_sanitized,
     )
-    environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
     environment.filters["without_empty_columns"] = without_empty_columns
     environment.tests["cell"] = lambda value: isinstance(value, Cell)
     return environment.from_string(_read_asset("page.html.j2"))

@@ -33,7 +33,7 @@ from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
 from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.report.transcript import changed_nothing, detail_of
-from halo_forge.results.companion_files import ResultEvidence, StoredAnswer
+from halo_forge.results.companion_files import ResultEvidence, StoredAnswer, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.results.unjudged import Stage, UnjudgedEpisode
@@ -79,7 +79,7 @@ def pack(
 def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
     """The data for the page's list of problems: ids, previews of prompts, outcomes, episode outlines, and labels."""
     answers = _by_problem(evidences)
-    results = [first_try(result) for result in results_by_model(comparison)]
+    results = [with_stored_ids(first_try(result)) for result in results_by_model(comparison)]
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, answers, (row["id"] for row in unjudged)))

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
@@ -176,16 +177,16 @@ class StoredResult:
         path, counts = quote_path(self.whole.path or self.name), self.whole.problems
         if counts is None:
             raise UserError(f"{path} holds totals only, and a paired test needs every problem's counts; give its model")
-        shared = [problem for problem in problems if problem.id in counts]
+        shared = [(problem, count) for problem in problems if (count := counts.get(without_home(problem.id)))]
         if not shared:
             raise UserError(f"{path} has none of these problems; give the --prompts that it was measured on")
-        for problem in shared:
-            if counts[problem.id].hash not in (None, problem.hash):
+        for problem, count in shared:
+            if count.hash not in (None, problem.hash):
                 raise UserError(
                     f"{path} has another problem under the id {quote(problem.id)}; give the --prompts that it was "
                     "measured on, or its model"
                 )
-        return [replace(problem, group=counts[problem.id].group or problem.group) for problem in shared]
+        return [replace(problem, group=count.group or problem.group) for problem, count in shared]
 
     @property
     def samples_each(self) -> int:
@@ -194,9 +195,9 @@ class StoredResult:
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""
-        problems = {name: self._drawn_counts(name, samples) for name in ids}
+        problems = {name: self._drawn_counts(name, samples) for name in map(without_home, ids)}
         counts = [(count.n, count.c) for count in problems.values()]
-        groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, ids)))
+        groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, problems)))
         run = {key: value for key, value in self.whole.run.items() if key not in ("tries", "feedback")}  # not drawn
         return Result(
             total=len(counts),

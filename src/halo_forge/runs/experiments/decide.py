@@ -16,6 +16,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison import margin, side_by_side
 from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
@@ -204,7 +205,7 @@ def _prepare(
     page = page_output(settings.html, folder.name, creates=folder)
     _declare_files(sides, folder, page)
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
-    groups = {problem.id: problem.group or problem.id for problem in problems}
+    groups = {without_home(problem.id): problem.group or problem.id for problem in problems}  # by a result's ids
     _check_enough_problems(question, looks, len(set(groups.values())), listener)
     return _Design(question, sides, ids, groups, looks, folder, path_of(page))
 

@@ -24,7 +24,7 @@ from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import lacks_tries
+from halo_forge.results.companion_files import lacks_tries, with_stored_ids
 from halo_forge.results.find import entries_under
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
@@ -57,10 +57,11 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     for source in map(str, spec.sources):
         if _is_problem_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
-    loaded = load_results([str(source) for source in spec.sources])
-    for note in loaded.notes:
+    loaded, notes = load_results([str(source) for source in spec.sources])
+    results = list(map(with_stored_ids, loaded))
+    for note in notes:
         listener(Note(f"note: {note}"))
-    chosen = {name for result in loaded.results for name in result.problems or ()}
+    chosen = {name for result in results for name in result.problems or ()}
     if (only := read_ids(spec.only)) is not None:
         index = IdIndex(chosen, earlier={})
         chosen = {match for name in only for match in index.matches(name)}
@@ -68,7 +69,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
             raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
     sources = []
-    for result in loaded.results:
+    for result in results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
         if ids and lacks_tries(result, files := RunFiles.of(Path(result.path))):
