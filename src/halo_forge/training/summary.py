@@ -328,9 +328,9 @@ def record_groups(result: Path, concepts: dict[str, str]) -> None:
     """Record in a test's result which problems share a concept, so that every comparison counts them as one."""
     data = json.loads(result.read_bytes())
     members: dict[str, list[str]] = {}
-    for name, concept in without_home(concepts).items():  # as the result has the ids
-        if name in data["problems"]:
-            members.setdefault(concept, []).append(name)
+    concepts = without_home(concepts)  # as the result has the ids
+    for name in data["problems"]:
+        members.setdefault(concepts[name], []).append(name)
     groups = {name: min(names) for names in members.values() if len(names) > 1 for name in names}
     if any(data["problems"][name].get("group") != group for name, group in groups.items()):
         for name, group in groups.items():
