@@ -16,9 +16,10 @@ from typing import Any
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
+from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.runs.identity import FORMAT, Hashes, as_object, problem_hashes, prompt_hash, stored_hashes
+from halo_forge.runs.identity import FORMAT, Hashes, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject, Language, Problem

@@ -12,11 +12,12 @@ from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import SampleFileError
+from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.samples import count_samples, raw_samples, read_samples
 from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.identity import as_object, stored_settings
+from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval

@@ -15,6 +15,7 @@ from itertools import takewhile
 from typing import Any
 
 from halo_forge.models.base import GGUF_ENGINES
+from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.sandbox.base import comparable_tier
@@ -168,8 +169,3 @@ def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
     if len(packages) > _MAX_PACKAGES_SHOWN:
         packages = [f"{len(packages)} packages of Python, such as {packages[0]}"]
     return [*differences(stored_record, requested_record), *packages]
-
-
-def as_object(value: Any) -> Mapping[str, Any]:
-    """`value` if it is a JSON object, or else an empty one. Stored settings may have any shape."""
-    return value if isinstance(value, dict) else {}

@@ -14,12 +14,13 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
+from halo_forge.models.messages import as_object
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import earlier_problems
-from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
+from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import store_errors

@@ -7,8 +7,8 @@ second chance, and so inflate the result.
 from __future__ import annotations
 
 from halo_forge.errors import StoreError, pluralise, quote_path
+from halo_forge.models.messages import as_object
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
-from halo_forge.runs.identity import as_object
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.reopening import stored_samples

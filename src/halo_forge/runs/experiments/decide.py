@@ -25,6 +25,7 @@ from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, 
 from halo_forge.comparison.statistics import group_means, score_gaps
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
+from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
@@ -38,7 +39,6 @@ from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
-from halo_forge.runs.identity import as_object
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
