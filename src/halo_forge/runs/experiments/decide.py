@@ -16,6 +16,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison import margin, side_by_side
 from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
@@ -24,6 +25,7 @@ from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, 
 from halo_forge.comparison.statistics import group_means, score_gaps
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
+from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
@@ -37,7 +39,6 @@ from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
-from halo_forge.runs.identity import as_object
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
@@ -204,7 +205,7 @@ def _prepare(
     page = page_output(settings.html, folder.name, creates=folder)
     _declare_files(sides, folder, page)
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
-    groups = {problem.id: problem.group or problem.id for problem in problems}
+    groups = {without_home(problem.id): problem.group or problem.id for problem in problems}  # by a result's ids
     _check_enough_problems(question, looks, len(set(groups.values())), listener)
     return _Design(question, sides, ids, groups, looks, folder, path_of(page))
 
