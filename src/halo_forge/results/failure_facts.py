@@ -22,7 +22,7 @@ from halo_forge.verifiers.frameworks.messages import MAX_NAMED
 _MIN_REPEATS = 3
 _MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
 _FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)  # "test_a.py::test_x: failed"
-# Matches "pip install numpy", "sudo apt-get -y install x", "curl https://…" and "git pull", but not "pip install .".
+# A heuristic that ignores the shell's quotes. It matches "pip install x" and "curl https://…", but not "pip install .".
 _DOWNLOAD = re.compile(
     r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
     (?:(?:then|do|\w+=\S*+|sudo|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
@@ -177,7 +177,8 @@ def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) ->
     if failures > len(problem.tests_to_fix):  # so at least one of them passed before the change
         return True
     named = min(failures, MAX_NAMED)  # the runner's own output follows the names
-    failed_tests = _FAILED_TEST.findall(verdict.detail)[:named]
+    intact_detail = verdict.detail.partition("\n[…]\n")[0]  # a long detail has lost its middle
+    failed_tests = _FAILED_TEST.findall(intact_detail)[:named]
     if any(test not in problem.tests_to_fix for test in failed_tests):
         return True
     return False if len(failed_tests) == failures else None  # a verdict names only the first failures

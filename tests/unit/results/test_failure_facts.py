@@ -18,6 +18,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.types.project import Instance
+from halo_forge.verifiers.base import shorten
 from halo_forge.verifiers.frameworks.messages import failure_details
 from halo_forge.verifiers.frameworks.reports import Status, TestResult
 from support.agents import FIX, project
@@ -141,6 +142,13 @@ def test_broken_tests_are_unknown_if_the_verdict_names_only_some_failures() -> N
     to_fix = tuple(f"test_{number}" for number in range(12))
     failed = [TestResult(name, Status.FAILED) for name in (*to_fix[:11], "test_old")]
     verdict = Verdict("p", 0, Outcome.WRONG_ANSWER, True, 1, 13, failure_details(failed, 13))
+    assert Fact.BROKE_TESTS not in outline(verdict=verdict, problem=replace(STORED, tests_to_fix=to_fix)).facts
+
+
+def test_a_name_that_lost_its_start_in_a_long_detail_is_no_broken_test() -> None:
+    to_fix = tuple(f"test_{number}[{'x' * 500}]" for number in range(10))
+    detail = shorten(failure_details([TestResult(name, Status.FAILED) for name in to_fix], 11))
+    verdict = Verdict("p", 0, Outcome.WRONG_ANSWER, True, 1, 11, detail)
     assert Fact.BROKE_TESTS not in outline(verdict=verdict, problem=replace(STORED, tests_to_fix=to_fix)).facts
 
 
