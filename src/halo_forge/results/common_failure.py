@@ -7,17 +7,19 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
 from halo_forge.results.symptoms import Affected, by_frequency
-from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
 _MIN_SHARE = 0.9  # fraction of the judged samples that must fail for the same reason
 _MIN_SAMPLES = 3
 _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before this limit is reached
 _MAX_REASON_CHARS = 200
+_SCRIPTS = (Language.PYTHON, Language.JAVASCRIPT, Language.PHP, Language.BASH)  # "compiling" only parses them
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
 _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
@@ -51,7 +53,7 @@ class FailureReasons:
             self._examples[key] = min(reason, self._examples.get(key, reason))  # independent of the order of judging
 
     def most_common(self, *, from_file: bool = False) -> CommonFailure | None:
-        """The reason for which nearly all samples failed, if there is one. Samples `from_file` get other advice."""
+        """The reason for which nearly all samples failed. `from_file`: halo-forge's options did not generate them."""
         if not self._affected:
             return None
         key, top = by_frequency(self._affected)[0]
@@ -96,7 +98,7 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if outcome is Outcome.WRONG_ANSWER and not line.startswith("NameError"):  # a NameError: the function is missing
         yield from _near_miss_reasons(problem, verdict)
     elif line:
-        yield line, _advice(line, sample, outcome)
+        yield line, _advice(line, problem, sample, outcome)
 
 
 def _more(key: str, own_limit: float | None) -> str:
@@ -112,17 +114,15 @@ def _first_reason(detail: str) -> str:
     return (exception[1] if exception else next(reasons, "")).strip()[:_MAX_REASON_CHARS]
 
 
-def _advice(line: str, sample: Sample, outcome: Outcome) -> str:
+def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
     if line.startswith("ModuleNotFoundError"):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
-    if line.startswith(("SyntaxError", "IndentationError")):  # no library or flag helps a script to parse
+    if outcome is not Outcome.COMPILE_ERROR:
+        return "check that the prompt asks for what the tests call and a sandbox allows (docs/reference/sandbox.md)"
+    if with_answer_language(problem, sample).language in _SCRIPTS:  # no library or flag helps a script to parse
         cause = "--stop or --prompt-style" if sample.episode is None else "the agent's way of writing files"
         return f"read some answers, and see whether {cause} leaves the code incomplete"
-    if outcome is Outcome.COMPILE_ERROR:
-        return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
-    return (
-        "see whether the prompt asks for what the tests call, and for what a sandbox allows (docs/reference/sandbox.md)"
-    )
+    return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
 
 
 def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str]]:
@@ -132,8 +132,6 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
         return
     case = problem.cases[verdict.case - 1]
     expected, actual = case.expected_output.casefold().split(), verdict.stdout.casefold().split()
-    if not expected:
-        return
     if expected == actual:
         has_other_case = case.expected_output.split() != verdict.stdout.split()
         is_case_sensitive = (case.comparison or problem.comparison).case_sensitive

@@ -156,6 +156,13 @@ def test_the_skill_of_a_model_is_no_reason() -> None:
     assert found(RUNTIME, several[0], problems=1) is None, "one problem may be too hard"
 
 
+def test_only_a_script_that_does_not_parse_is_called_incomplete() -> None:
+    assert "incomplete" in str(found(COMPILE, "TabError: inconsistent use of tabs"))
+    assert "incomplete" in str(found(COMPILE, "main.sh: line 2: syntax error", language=Language.BASH))
+    assert "incomplete" not in str(found(RUNTIME, "SyntaxError: Unexpected end of JSON input"))
+    assert "header" in str(found(COMPILE, "error TS2307: Cannot find module 'a'", language=Language.TYPESCRIPT))
+
+
 def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
     failure = found(COMPILE, "SyntaxError: '(' was never closed (solution.py, line 1)")
     assert failure is not None
