@@ -222,6 +222,7 @@ class Summary:
         thinking_cut = symptoms.only_reasoning.samples + symptoms.only_reasoning_in_full_context
         tokens = totals.tokens(spans.generation_s, thinking_cut)
         notes = _hardware_notes(run)
+        is_generated_elsewhere = "sampling" not in run or run["model"].get("engine") == "function"
         return Result(
             total=len(scored),
             passed=sum(tally.first_passed for tally in scored),
@@ -260,7 +261,7 @@ class Summary:
                 pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
-            common_failure=self._failures.most_common(from_file="sampling" not in run),
+            common_failure=self._failures.most_common(from_file=is_generated_elsewhere),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=judged_by([tally.problem for tally in tallies]),
@@ -339,10 +340,8 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
 def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
     facts = (ProblemFacts.of(problem) if isinstance(problem, Problem) else problem for problem in problems)
-    compile_only = sum(not problem.has_tests for problem in facts)
-    if compile_only == 0:
-        return "tests"
-    return "compile" if compile_only == len(problems) else "mixed"
+    kinds = {"tests" if problem.has_tests else "compile" for problem in facts}
+    return "mixed" if len(kinds) > 1 else next(iter(kinds), "tests")
 
 
 def _by_category(scored: Sequence[_Tally]) -> dict[str, CategoryCount]:

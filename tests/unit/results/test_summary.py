@@ -164,6 +164,14 @@ def test_thinking_is_counted_and_so_is_what_was_cut() -> None:
     assert unknown.tokens.thinking is None
 
 
+def test_a_python_function_is_not_advised_to_change_the_prompt_style() -> None:
+    problems = ProblemSet("p", "here", tuple(map(problem, "abc")))
+    run = RUN | {"model": {"name": "f", "engine": "function"}, "sampling": {"temperature": 0}}
+    failure = summarize(problems, [judged(name, 0, Outcome.NO_CODE) for name in "abc"], (1,), run, 3).common_failure
+    assert failure is not None
+    assert "--" not in failure.advice
+
+
 def test_cost_by_hand() -> None:
     samples = [judged("a", 0, A), judged("a", 1, W), judged("b", 0, J), judged("c", 0, A)]
     found = report([problem("a"), problem("b"), problem("c")], samples, prices=Prices(1.0, 10.0))
