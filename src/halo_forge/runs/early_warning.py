@@ -17,15 +17,16 @@ def warn_on_truncated_thinking(
 ) -> Iterator[Sample]:
     """Yield from `generate()`, and tell `listener` once if many samples reach the token `limit` while they think."""
     cut = 0  # the number of samples that were truncated while thinking
-    option = "--think-budget" if is_chat else "--max-tokens"  # a budget needs chat prompts
+    options = f"--think-budget {advised_budget(limit)} --fresh"
+    if not is_chat:  # a budget needs chat prompts
+        options = f"--max-tokens {advised_budget(limit)} --fresh (if a problem has its own max_tokens, raise that)"
     has_warned = False
     for seen, sample in enumerate(generate(), 1):
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             has_warned = True
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
-            advice = f"stop with Ctrl-C, and add {option} {advised_budget(limit)} --fresh"
-            listener(Note(f"{what}, and count as failures; {advice}", alarming=True))
+            listener(Note(f"{what}, and count as failures; stop with Ctrl-C, and add {options}", alarming=True))
         yield sample
 
 

@@ -421,4 +421,4 @@ def test_the_early_warning_advises_no_budget_for_completion_prompts() -> None:
     write_problems("a")
     write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
     (warning,) = run(samples=4, prompt_style="completion")[1].alarms
-    assert warning.endswith("add --max-tokens 8192 --fresh")
+    assert warning.endswith("add --max-tokens 8192 --fresh (if a problem has its own max_tokens, raise that)")
