@@ -339,10 +339,8 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
 def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
     facts = (ProblemFacts.of(problem) if isinstance(problem, Problem) else problem for problem in problems)
-    compile_only = sum(not problem.has_tests for problem in facts)
-    if compile_only == 0:
-        return "tests"
-    return "compile" if compile_only == len(problems) else "mixed"
+    kinds = {"tests" if problem.has_tests else "compile" for problem in facts}
+    return "mixed" if len(kinds) > 1 else next(iter(kinds), "tests")
 
 
 def _by_category(scored: Sequence[_Tally]) -> dict[str, CategoryCount]:
