@@ -10,7 +10,6 @@ import re
 import zlib
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from itertools import islice
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
@@ -66,7 +65,7 @@ _COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
 _INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
 _ADVISED_PENALTY = 1.1
 _IN_PYTHON_FUNCTION = ("def ", "async def ", ")", " ", "\t")  # how the lines of a signature or a body start
-_MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
+_CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +119,7 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
     """Whether the token limit came before the end of the code. An answer that lost only its explanation is not cut."""
     if sample.finish_reason is not FinishReason.LENGTH:
         return False
-    if problem.is_tree:  # an answer has several edits, and any block that is still open is one of them
+    if problem.is_tree and problem.suffix is None:  # any block that is still open is one of the answer's edits
         return verdict.outcome in (Outcome.NO_CODE, Outcome.BAD_EDIT) or sample.text.count("```") % 2 == 1
     if sample.form is SampleForm.COMPLETION and not is_chat_answer(sample.text):
         return not has_ended(problem, sample.text)
@@ -141,7 +140,8 @@ def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
     if problem.prompt_starts_program:  # it is normal to repeat the code, but not the instruction around it
         return start.startswith(_INSTRUCTION_PREFIXES)
     question = problem.prompt[: 2 * _QUOTED_CHARACTERS].strip()[:_QUOTED_CHARACTERS]
-    return verdict.outcome in _NO_PROGRAM_OUTCOMES and bool(question) and start.startswith(question)
+    has_no_program = verdict.outcome in _NO_PROGRAM_OUTCOMES and "```" not in text.replace(problem.prompt.strip(), "")
+    return has_no_program and bool(question) and start.startswith(question)
 
 
 def _is_cut_in_a_loop(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
@@ -159,16 +159,14 @@ def _ends_in_a_loop(text: str) -> bool:
 def _lacks_body(problem: Problem, sample: Sample) -> bool:
     """Whether the completion, or every definition of the tested function in the answer, has an empty body."""
     text, is_python = sample.text, problem.language is Language.PYTHON
-    if problem.language is Language.BASH:
-        return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
     if is_python:  # the prompt may also end at the top level, as with a comment
         starts_in_function &= problem.prompt.rstrip().rpartition("\n")[2].startswith(_IN_PYTHON_FUNCTION)
     body_starts = [0] if starts_in_function else []
-    if problem.entry_point is not None:
+    if problem.entry_point is not None and problem.entry_point not in _CLASS.findall(text):
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
-        for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
+        for occurrence in re.finditer(re.escape(name), text):
             if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
     return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)

@@ -176,7 +176,7 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _full_feedback(run: _JudgedRun) -> Iterator[Caveat]:
-    if run.result.feedback is Feedback.FULL:
+    if run.result.feedback is Feedback.FULL and run.result.samples.passed < run.result.samples.total:
         what = "with --feedback full the model saw the hidden tests that it failed, so a later try may pass by copying"
         yield Caveat("full_feedback", what, "--feedback errors keeps them hidden")
 
@@ -213,17 +213,15 @@ def _no_tests(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if only some problems lack tests. If all do, the table already says that only compiling was judged."""
     untested = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
     if untested and run.result.judged_by == "mixed":
-        verb = "has" if len(untested) == 1 else "have"
         ids = _ids([problem.id for problem in untested])
-        what = f"{run.problem_share(untested)} {verb} no tests ({ids}), so every answer that compiles passes there"
+        what = f"tests are missing in {run.problem_share(untested)} ({ids}), so every answer that compiles passes there"
         yield run.problem_caveat("no_tests", untested, what, "add tests, or choose the other problems with --only")
 
 
 def _vacuous_tests(run: _JudgedRun) -> Iterator[Caveat]:
     if vacuous := [p for p in run.problems if p.language is Language.PYTHON and has_vacuous_test(p.tests or "")]:
-        verb = "has" if len(vacuous) == 1 else "have"
         ids = _ids([problem.id for problem in vacuous])
-        what = f"{run.problem_share(vacuous)} {verb} a test that cannot fail ({ids}): "
+        what = f"a test cannot fail in {run.problem_share(vacuous)} ({ids}): "
         what += "a comparison without assert, or assert (…, …)"
         yield run.problem_caveat("idle_tests", vacuous, what, "write it as: assert f(1) == 2, 'message'")
 
@@ -306,8 +304,7 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        option = "--max-tokens" if has_completion_prompts(run.result.run) else "--think-budget"  # a budget needs a chat
-        advice = _advice_by_source(run, f"allow more with {option}")
+        advice = _more_tokens_advice(run, run.symptoms.only_reasoning, is_for_thinking=True)
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
 
@@ -328,15 +325,16 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn of a temperature at which models write nonsense, which would otherwise look like a low token limit."""
     temperature, samples = run.result.setting("sampling", "temperature"), run.result.samples
     counts = run.result.problems or {}
+    with_own = [counts[problem.id] for problem in run.problems if problem.sampling.temperature is not None]
+    others = samples.total - sum(count.n for count in with_own)  # the samples that have the run's temperature
+    has_other_failures = samples.passed - sum(count.c for count in with_own) < others
     failing = [problem for problem in run.problems if counts[problem.id].c < counts[problem.id].n]
-    with_own = [problem for problem in failing if problem.sampling.temperature is not None]
-    has_other_failures = len(with_own) < len(failing) if run.problems else samples.passed < samples.total
-    hot = [problem for problem in with_own if (problem.sampling.temperature or 0) > _HIGH_TEMPERATURE]
+    hot = [problem for problem in failing if (problem.sampling.temperature or 0) > _HIGH_TEMPERATURE]
 
     usual = "and code is usually measured at 1 or less"
     if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
         what = f"the temperature is {temperature:g}, {usual}"
-        yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=samples.total)
+        yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=others)
     elif hot and "sampling" in run.result.run:
         what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
         yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
@@ -354,11 +352,7 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.cut_off).samples:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
-        has_own_limit = any(problem.sampling.max_tokens for problem in run.problems if problem.id in affected.problems)
-        more = "raise the problems' own max_tokens" if has_own_limit else "allow more with --max-tokens"
-        if not run.problems:  # their limits are not known for later tries and unfinished runs
-            more += ", or with a problem's own max_tokens if it has one"
-        yield _on_samples("cut_off", affected, what, _advice_by_source(run, more))
+        yield _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected))
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -396,7 +390,7 @@ def step_limit_advice(result: Result) -> str:
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not run.problems or sampling is None or sampling.get("top_k") == 1:
+    if sampling is None or sampling.get("top_k") == 1:
         return
     if run.result.setting("model", "engine") == "function":  # the temperature of a Python function is unknown
         return
@@ -440,8 +434,7 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     modules = run.result.missing_modules
     to_list = (name for name, samples in modules.items() if samples >= frequent or _is_real_package(name, run.problems))
     for name in islice(to_list, _MAX_LISTED):
-        affected = run.symptoms.missing_modules.get(name)
-        problems = None if affected is None else len(affected.problems)
+        problems = len(run.symptoms.missing_modules[name].problems) or None
         what = f"{pluralise(modules[name], 'sample')} failed because the module {name} is not installed"
         doubt = "" if _is_real_package(name, run.problems) else "unless the model invented it, "
         yield Caveat("missing_package", what, doubt + advice, problems, modules[name])
@@ -544,9 +537,18 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
     return Caveat(kind, what, advice, len(affected.problems), affected.samples)
 
 
-def _advice_by_source(run: _JudgedRun, advice: str) -> str:
-    """How to allow more tokens: `advice`, unless the samples came from a file."""
-    return advice if "sampling" in run.result.run else "sample them again with a higher token limit"
+def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking: bool = False) -> str:
+    """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
+    if "sampling" not in run.result.run or run.result.setting("model", "engine") == "function":
+        return "sample them again with a higher token limit"
+    if is_for_thinking and not run.result.tokens.truncated:
+        return "none reached the token limit, so see whether --stop or the model itself ended them"
+    if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
+        return "allow more with --think-budget"
+    if not run.problems:  # their limits are not known for later tries and unfinished runs
+        return "allow more with --max-tokens, or with a problem's own max_tokens if it has one"
+    has_own_limit = any(problem.sampling.max_tokens for problem in run.problems if problem.id in affected.problems)
+    return "raise the problems' own max_tokens" if has_own_limit else "allow more with --max-tokens"
 
 
 def _ids(ids: Sequence[str]) -> str:

@@ -11,7 +11,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from halo_forge.answers.extract import is_only_reasoning, labelled_language
+from halo_forge.answers.extract import extract_code, is_only_reasoning, labelled_language, strip_reasoning
+from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Episode
@@ -186,9 +187,11 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _LANGUAGE_FAILURES:
         return None
     language = labelled_language(sample.text, problem.language)
-    if language is Language.BASH and sample.text.count("```") > 2:
-        return None  # it may only show how to run a block that names no language
-    return None if language in (problem.language, problem.language.info.close_to) else language
+    if language in (None, problem.language, problem.language.info.close_to):
+        return None
+    blocks, _ = parse_blocks(strip_reasoning(sample.text) or "", problem.language)
+    has_unlabelled_program = any(block.tag is None and extract_code(block.code, problem.language) for block in blocks)
+    return None if has_unlabelled_program else language
 
 
 def by_frequency(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:

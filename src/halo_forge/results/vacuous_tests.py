@@ -8,8 +8,8 @@ import re
 from halo_forge.problems.code_prompts import parse_python
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
-# Matches lines like "assert (", "f(1) == 2" and "print(f(1) == 2)". Only suites with such a line are parsed.
-_MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?:print\()?[\w.]++\([^\n]*==)", re.MULTILINE)
+# A suite is parsed only if a line starts with "assert (", or starts with a call and has a comparison.
+_MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|[\w.]++\(.*(?:[=!]=|[<>]| i[sn] ))", re.MULTILINE)
 
 
 def has_vacuous_test(tests: str) -> bool:
@@ -18,22 +18,19 @@ def has_vacuous_test(tests: str) -> bool:
         return False
     if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
         return False
-    only_prints = all(map(_prints_comparison, tree.body))
-    return only_prints or any(map(_is_vacuous, _statements(tree)))
+    checks = (node for node in tree.body if not isinstance(node, ast.Import | ast.ImportFrom))
+    if all(map(_prints_comparison, checks)):
+        return True
 
-
-def _statements(tree: ast.AST) -> list[ast.AST]:
-    """The statements within `tree`, except ``try`` and ``with`` blocks, which may exist to raise an exception."""
-    found = [tree]
-    for node in found:  # the list grows; recursion would overflow on a long chain of elif
-        found += (child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr | ast.Try | ast.With))
-    return found
-
-
-def _is_vacuous(node: ast.AST) -> bool:
-    match node:  # "assert (a, b)", or the bare statement "f(1) == 2"
-        case ast.Assert(test=ast.Tuple(elts=[_, *_])) | ast.Expr(value=ast.Compare(left=ast.Call())):
-            return True
+    guarded: set[ast.AST] = set()  # in ``try`` and ``with`` blocks, a comparison may exist to raise an exception
+    for node in ast.walk(tree):
+        match node:
+            case ast.Try() | ast.With():
+                guarded.update(ast.walk(node))
+            case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
+                return True
+            case ast.Expr(value=ast.Compare(left=ast.Call())) if node not in guarded:  # f(1) == 2
+                return True
     return False
 
 

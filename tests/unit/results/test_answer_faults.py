@@ -15,6 +15,7 @@ from halo_forge.results.summary import summarize
 from halo_forge.solvers.prompts import COMPLETE_FUNCTION
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.project import Project, Tree
 from halo_forge.version import PROMPT_REVISION
 
 STUB = 'def f(x: int) -> int:\n    """Return x.\n\n    >>> f(1)\n    1\n    """\n'
@@ -22,6 +23,8 @@ CODE = Problem("p", STUB, Language.PYTHON, tests="assert f(1)", entry_point="f",
 CPP = Problem("p", "int f(int x) {\n", Language.CPP, tests="}", entry_point="f", prompt_is_code=True)
 GO = Problem("p", "Write f.", Language.GO, tests="func TestF() {}", entry_point="f")
 PROSE = Problem("p", "Write a program that prints the first ten primes, one on a line.", Language.CPP)
+STACK = Problem("p", "Write a stack.", Language.JAVA, tests="class Main {}", entry_point="Stack")
+FIX = Problem("p", "```cpp\n#include <iostream>\nusing namespace std;\nint main() {\n```\nFix it.", Language.CPP)
 COMPLETION, CUT = {"form": SampleForm.COMPLETION}, {"finish_reason": FinishReason.LENGTH}
 LOOP = "".join(f"    # The {number}th element is the largest one.\n" for number in range(30))
 
@@ -51,6 +54,10 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) []interface{} {\n    return nil\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) map[int]struct{} {\n    return nil\n}\n```", {}, None),
+        (STACK, "class Stack {\n    public Stack() {}\n    int size() { return 0; }\n}", {}, None),
+        (FIX, "```cpp\n#include <iostream>\nusing namespace std;\nint main() { cout << 1 }\n```", {}, None),
+        (FIX, FIX.prompt, {}, AnswerFault.REPEATS_PROMPT),
+        (PROSE, f"{PROSE.prompt}\n```cpp\nint main() {{ return }}\n```", {}, None),
         (CODE, LOOP, CUT, AnswerFault.LOOPS),
         (CPP, "".join(f"    int {name} = 0;\n" for name in ascii_lowercase * 3), CUT, AnswerFault.LOOPS),
         (CPP, "    double bill = 0." + "0" * 500, CUT, AnswerFault.LOOPS),
@@ -124,6 +131,13 @@ def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
 def test_a_function_is_not_advised_a_prompt_style(fault: AnswerFault) -> None:
     run = {"model": {"engine": "function"}, "sampling": {"prompt_revision": PROMPT_REVISION}}
     assert remedy(fault, Result(pass_at_k={}, run=run)).startswith("check what the function")
+
+
+def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
+    project = Project(tree=Tree(), editable=("a.py",), test="pytest", files={"a.py": STUB})
+    problem = Problem("p", STUB, Language.PYTHON, project=project, suffix="")
+    one = judged("    return (", **CUT, **COMPLETION)
+    assert is_code_cut(problem, one.sample, one.verdict)
 
 
 def test_an_example_that_is_cut_after_a_brace_is_not_the_code() -> None:

@@ -142,6 +142,12 @@ def test_refused_later_tries_are_not_subtracted_from_the_first() -> None:
     assert ("refused_later", 1, 2) in kinds(found)
 
 
+def test_no_hidden_test_was_shown_if_every_first_try_passed() -> None:
+    run = {**RUN, "tries": 2, "feedback": "full"}
+    found = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), all_right(), (1,), run, 20)
+    assert kinds(with_tries(found, PROBLEMS, [], None)) == []
+
+
 def test_a_command_beside_a_faulty_program_is_no_other_language() -> None:
     text = "```cpp\nint main( {}\n```\n```bash\ng++ a.cpp\n```\n```python\nprint(1)\n```"
     assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == []
@@ -162,6 +168,12 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert f(0) == 1\ndef test_b():\n    f(1) == 2", True),
         ("assert (f(1) == 2, 'message')", True),
         ("print(f(1) == 2)\nprint(f(2) == 3)", True),
+        ("f(1) != 2", True),
+        ("f(1) is None", True),
+        ("f(1) < 2", True),
+        ("from solution import f\nprint(f(1) == 2)", True),
+        ("try:\n    assert (f(1) == 2, 'message')\nfinally:\n    pass", True),
+        ("import a\n'''\nf(1) == 2\n'''", False),
         ("assert (f(1), f(2)) == (2, 3)", False),
         ("assert (\n    f(1) == 2\n), 'message'", False),
         ("print(f(1) == 2)\nassert f(1) == 2", False),
@@ -299,6 +311,12 @@ def test_a_high_temperature_is_named_before_the_token_limit() -> None:
     assert kinds(result(all_right(), temperature=3)) == []
 
 
+def test_a_high_temperature_does_not_affect_problems_with_their_own() -> None:
+    problems = [replace(PROBLEMS[0], sampling=SamplingOverrides(temperature=0.0)), *PROBLEMS[1:]]
+    found = result(all_right(outcome=Outcome.WRONG_ANSWER), problems, temperature=2)
+    assert kinds(found) == [("high_temperature", None, 18)]
+
+
 def test_invented_modules_do_not_hide_a_missing_package() -> None:
     details = [f"ModuleNotFoundError: No module named '{name}'" for name in ("aa", "bb", "cc", "numpy")]
     failed = [judged(PROBLEMS[0], index, Outcome.RUNTIME_ERROR, detail) for index, detail in enumerate(details, 2)]
@@ -409,6 +427,19 @@ def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
     assert result(samples, prompt_style="completion").caveats[0].advice == "allow more with --max-tokens"
 
 
+def test_more_tokens_are_advised_for_thinking_only_where_they_can_be_given_and_help() -> None:
+    thought = {"outcome": Outcome.NO_CODE, "text": "<think>\nhm"}
+    assert "--stop" in result(all_right(finish_reason=FinishReason.STOP, **thought)).caveats[0].advice
+
+    limited = [replace(problem, sampling=SamplingOverrides(max_tokens=8)) for problem in PROBLEMS]
+    cut = all_right(finish_reason=FinishReason.LENGTH, **thought)
+    assert result(cut, limited, prompt_style="completion").caveats[0].advice == "raise the problems' own max_tokens"
+
+    run = {"model": {"engine": "function"}, "sampling": {"temperature": None}}
+    found = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), all_right(**thought), (1,), run, 20)
+    assert found.caveats[0].advice == "sample them again with a higher token limit"
+
+
 def test_no_budget_is_advised_for_thinking_that_the_servers_context_cut() -> None:
     cut = {"text": "<think>\n", "finish_reason": FinishReason.LENGTH}
     samples = all_right(outcome=Outcome.NO_CODE, anomalies=(Anomaly.CONTEXT_FULL,), **cut)
@@ -449,6 +480,9 @@ def test_a_problems_own_temperature_counts(of_run: float, own: float, expected: 
     ("text", "expected"),
     [
         ("```\nint main( {}\n```\nRun it with:\n```bash\ng++ a.cpp\n```", []),
+        ("~~~\nint main( {}\n~~~\nRun it with:\n~~~bash\ng++ a.cpp\n~~~", []),
+        ("The idea:\n```python\nprint(1)\n```\nIn C++:\n```\nint main( {}\n```", []),
+        ("```python\nprint(1)\n```\nOutput:\n```\n1\n```", [("other_language", 1, 1)]),
         ("```bash\necho 1\n```", [("other_language", 1, 1)]),
     ],
 )
