@@ -131,7 +131,7 @@ def examine(
 
     low, high = (-1.0, 1.0) if test.low is None or test.high is None else (test.low, test.high)
     sign = 0 if test.p_value > look.alpha else (low > 0) - (high < 0)  # 1 if better, -1 if worse, else 0
-    if question.margin_points:
+    if question.margin_points or sign == 0:  # the t interval is too narrow if few problems differ
         low, high = margin.grouped_interval(gaps.tolist(), groups, look.alpha)
     low, high = margin.with_sign(sign, low, high)
 

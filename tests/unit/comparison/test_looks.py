@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from scipy.stats import binom
 
 from halo_forge.comparison.interim import Conclusion, Look, Question, examine, fewest_problems, plan_looks
 from support.deciding import drawn, last_look
@@ -80,6 +81,17 @@ def test_verdicts_that_are_all_alike_leave_doubt_and_end_the_sampling(passed: in
     assert found.low < -0.1 < 0.1 < found.high
     assert question.finding(found.low, found.high) is Conclusion.UNDECIDED
     assert found.is_hopeless
+
+
+@pytest.mark.parametrize(("problems", "true_difference"), [(32, 0.11), (50, 0.07), (164, 0.021)])
+def test_the_interval_holds_if_few_problems_differ(problems: int, true_difference: float) -> None:
+    look, error_rate = Look(problems, 1, 0.025), 0.0
+    for wins in range(20):
+        candidate = [(1, 1)] * wins + [(1, 0)] * (problems - wins)
+        found = examine([(1, 0)] * problems, candidate, look, look, Question())
+        if not found.low <= true_difference <= found.high:
+            error_rate += binom.pmf(wins, problems, true_difference)
+    assert error_rate <= look.alpha
 
 
 def test_sampling_goes_on_while_it_may_still_settle_the_question() -> None:

@@ -177,7 +177,7 @@ def test_an_interval_has_to_lie_strictly_inside_the_margin_or_on_one_side(
     assert Question.of(None, 5).finding(low, high) is conclusion
 
 
-def test_an_analysis_has_the_t_interval_unless_a_margin_is_tested() -> None:
+def test_an_analysis_has_the_t_interval_only_for_a_significant_difference_without_a_margin() -> None:
     baseline, candidate, look = [(4, 1)] * 40, [(4, 3), (4, 2), (4, 1), (4, 0)] * 10, Look(40, 4, 0.02)
     plain = examine(baseline, candidate, look, look, Question())
     assert (plain.look, plain.difference, plain.is_hopeless) == (look, 0.125, False)
@@ -186,7 +186,8 @@ def test_an_analysis_has_the_t_interval_unless_a_margin_is_tested() -> None:
     assert question == Question(Rule(Requirement.NO_WORSE, 3.0), 3.0)
     low, high = margin_interval(GAPS, 0.02)
     assert examine(baseline, candidate, look, look, question) == Evidence(look, 0.125, max(low, 1e-9), high, False)
-    assert examine(baseline[:1], candidate[:1], look, look, Question()) == Evidence(look, 0.5, -1.0, 1.0, False)
+    low, high = margin_interval([0.5], 0.02)
+    assert examine(baseline[:1], candidate[:1], look, look, Question()) == Evidence(look, 0.5, low, high, False)
 
 
 def test_further_samples_remove_their_share_of_the_sampling_variance(monkeypatch: pytest.MonkeyPatch) -> None:
