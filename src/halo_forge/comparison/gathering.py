@@ -37,29 +37,30 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
         raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
     subfolder_files = results_in_subfolders(results)
     if len(results) == 1:
-        results = _with_comparable(results[0], subfolder_files, notes)
+        added = _comparable_files(results[0], subfolder_files, notes)
     else:
-        added = _other_stages(results, subfolder_files) if is_shell_pattern(sources) and not is_gate else {}
+        added = _other_stages(results, subfolder_files) if is_shell_pattern(sources) and not is_gate else []
         if added:
-            notes.append(f"other stages of the same training, from the folders below: {_show_files([*added])}")
-            results = with_unique_names([*results, *added.values()])
+            notes.append(f"other stages of the same training, from the folders below: {_show_files(added)}")
         if left_out := [file for file in subfolder_files if file not in added]:
             advice = "to compare them too, name them or their folder"
             notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
+    added_results, added_notes = load_results(added)
+    results = with_unique_names([*results, *added_results])
     keeps_order = is_gate or not is_unordered(sources)
-    return LoadedResults(results if keeps_order else in_training_order(results), notes)
+    return LoadedResults(results if keeps_order else in_training_order(results), notes + added_notes)
 
 
-def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
-    """The results in `files` that are stages of the same training as `results`, on any of their benchmarks."""
+def _other_stages(results: Sequence[Result], files: Sequence[str]) -> list[str]:
+    """Those of `files` that hold stages of the same training as `results`, on any of their benchmarks."""
     # The results of `decide` repeat the runs of stages, or a part of them.
     others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
-    added: dict[str, Result] = {}
+    added: list[str] = []
     while results and others:
         alike = [result for result in results if _are_alike(results[0], result)]
-        added |= _comparable_stages(alike, others)
+        added += _comparable_stages(alike, others)
         results = [result for result in results[1:] if result not in alike]
-    return added
+    return list(dict.fromkeys(added))  # a result with only totals may match several benchmarks
 
 
 def _are_alike(a: Result, b: Result) -> bool:
@@ -67,36 +68,35 @@ def _are_alike(a: Result, b: Result) -> bool:
     return is_greedy(a) == is_greedy(b) and not obstacles([a, b])
 
 
-def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> dict[str, Result]:
+def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> list[str]:
     comparable = {file: other for file, other in others.items() if _are_alike(results[0], other)}
     candidates = [*results, *comparable.values()]
     numbers = stage_numbers(candidates)
     if all(number is None for number in numbers[: len(results)]):
-        return {}
+        return []
 
     # A copy has the same stage and the same model. A server may give all stages the same name.
-    keys = [(number, result.setting("model", "source")) for number, result in zip(numbers, candidates, strict=True)]
-    seen, stages = keys[: len(results)], {}
+    keys = [(number, str(one.setting("model", "source"))) for number, one in zip(numbers, candidates, strict=True)]
+    first_files: dict[object, str] = {}
     for file, key in zip(comparable, keys[len(results) :], strict=True):
-        if key[0] is not None and key not in seen:
-            seen.append(key)
-            stages[file] = comparable[file]
-    return stages
+        if key[0] is not None and key not in keys[: len(results)]:
+            first_files.setdefault(key, file)
+    return list(first_files.values())
 
 
-def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:
-    """The only result that was named, and the comparable ones in `subfolder_files`. Adds to `notes`."""
+def _comparable_files(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[str]:
+    """Those of `subfolder_files` that are comparable with the only result that was named. Adds to `notes`."""
     path = quote_path(single_result.path)
-    added = {file: other for file, other in _readable(subfolder_files).items() if not obstacles([single_result, other])}
+    added = [file for file, other in _readable(subfolder_files).items() if not obstacles([single_result, other])]
     others = _show_files([file for file in subfolder_files if file not in added])
     if not added:
         note = f" (unreadable or not comparable with it, in the folders below: {others})" if others else ""
         raise ResultFileError(f"only {path} to compare{note}; name two result files or more, or a folder of them")
-    listed = _show_files([*added])
+    listed = _show_files(added)
     notes.append(f"only {path} was named, so it is compared with the results in the folders below: {listed}")
     if others:
         notes.append(f"left out, as unreadable or not comparable with {path}: {others}")
-    return with_unique_names([single_result, *added.values()])
+    return added
 
 
 def _readable(files: Sequence[str]) -> dict[str, Result]:

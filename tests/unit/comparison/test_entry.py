@@ -14,6 +14,7 @@ from halo_forge.metrics import Metric
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
+from halo_forge.store import RunFiles
 from support.comparing import RUN, changed, result, write_result
 from unit.comparison.test_leaderboard import GRID, board_of, cell
 
@@ -83,6 +84,16 @@ def test_a_pattern_gets_the_other_stages_of_its_training_in_order_unless_it_is_f
     both = left_out.format("r/more/unrelated.json, r/raft/x.json")
     assert gathered(pattern, is_gate=True) == (["cycle_2", "sft"], [both])
     assert (compare(pattern).baseline, compare(pattern, require="better").baseline) == ("sft", "cycle_2")
+
+
+def test_a_result_from_a_subfolder_keeps_the_note_that_its_run_was_started_again() -> None:
+    named = write("r/sft", "r/unrelated")
+    run = RunFiles.of(Path(*write("r/raft/cycle_2")))
+    run.run.write_text("{}")
+    run.pending.write_text("{}")
+    note = "r/raft/cycle_2.json is an earlier result of a run that has been started again since"
+    for sources in (["r"], named[:1], as_pattern(named)):
+        assert gather(sources).notes.count(note) == 1
 
 
 def test_a_pattern_gets_the_stages_on_each_of_two_sets_with_one_name() -> None:
