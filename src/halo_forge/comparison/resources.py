@@ -118,7 +118,7 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
 
 
 def _ran_locally(result: Result) -> bool:
-    """Whether the measured machine ran the model. Otherwise the measurements cover only the judging."""
+    """Whether the samples came from the run's own process or from `_LOCAL_HOSTS`, so that the model was measured."""
     is_from_sample_file = "halo_forge" in result.run and "sampling" not in result.run
     return not is_from_sample_file and all(host in _LOCAL_HOSTS for host in _server_hosts(result))
 
