@@ -496,6 +496,11 @@ def other_base(base: Path, model_type: str, **settings: Any) -> Path:
     [
         ("mamba", {}),  # it has no attention heads
         ("llama4_text", {"num_attention_heads": 4, "num_key_value_heads": 2, "head_dim": 8, "num_local_experts": 2}),
+        (
+            "deepseek_v4",  # one of its linear layers is block-diagonal
+            {"num_attention_heads": 8, "q_lora_rank": 8, "o_lora_rank": 8, "n_routed_experts": 8}
+            | {"moe_intermediate_size": 16, "index_n_heads": 2},
+        ),
     ],
 )
 def test_an_unusual_architecture_learns(base: Path, model_type: str, settings: dict[str, int]) -> None:
@@ -515,6 +520,12 @@ def test_a_router_inside_the_experts_is_a_router() -> None:
     with torch.device("meta"):
         model = transformers.AutoModelForCausalLM.from_config(transformers.JetMoeConfig(num_hidden_layers=1))
     assert {target.kind for target in layers._targets(model) if ".router." in target.name} == {Layers.ROUTERS}
+
+
+def test_shared_experts_in_one_tensor_count_as_mlp() -> None:
+    with torch.device("meta"):
+        model = transformers.AutoModelForCausalLM.from_config(transformers.InklingTextConfig(num_hidden_layers=1))
+    assert {target.kind for target in layers._targets(model) if ".shared_experts." in target.name} == {Layers.MLP}
 
 
 def test_active_experts_may_be_given_for_each_layer() -> None:

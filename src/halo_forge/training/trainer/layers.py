@@ -1,4 +1,4 @@
-"""Chooses the layers that get a LoRA adapter, by what each layer does. It knows no architecture by name.
+"""Chooses the layers that get a LoRA adapter, and tells their kinds apart by the names of modules and their classes.
 
 PEFT's own ``all-linear`` is not used: it includes the routers and experts of only some MoE models, gives adapters to
 vision layers that never see an input, and is rejected for Mamba.
@@ -100,20 +100,21 @@ def _targets(model: Any) -> Iterator[_Target]:
         parent = modules[parent_name]
         is_custom_router = own_name in _ROUTER_NAMES and type(module) is not torch.nn.Linear  # it returns a routing
         if isinstance(module, torch.nn.Linear | Conv1D) and not is_custom_router:
-            if module is not output and not _is_bypassed(own_name, parent):
+            if module is not output and not _is_unadaptable(module, own_name, parent):
                 yield _Target(name, _kind_of_linear(name, parent), is_parameter=False)
             continue
         for key, weights in module.named_parameters(recurse=False):
             if weights.ndim == 3 and "Experts" in type(module).__name__:
-                yield _Target(f"{name}.{key}", Layers.EXPERTS, is_parameter=True)
+                kind = Layers.MLP if own_name == "shared_experts" else Layers.EXPERTS
+                yield _Target(f"{name}.{key}", kind, is_parameter=True)
             elif weights.ndim == 2 and is_custom_router:
                 yield _Target(f"{name}.{key}", Layers.ROUTERS, is_parameter=True)
 
 
-def _is_bypassed(name: str, parent: Any) -> bool:
-    """Mamba's kernels read these layers' weights without calling the layers, so an adapter would have no effect."""
+def _is_unadaptable(linear: Any, name: str, parent: Any) -> bool:
+    """An adapter does not fit a block-diagonal layer, and has no effect on a layer that Mamba's kernels never call."""
     is_mamba = hasattr(parent, "A_log") and hasattr(parent, "D")
-    return is_mamba and name in ("out_proj", "dt_proj")
+    return hasattr(linear, "n_groups") or (is_mamba and name in ("out_proj", "dt_proj"))
 
 
 def _kind_of_linear(name: str, parent: Any) -> Layers:
