@@ -7,8 +7,9 @@ equals 1.0), everything else as JSON. Callers that know what the settings mean c
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -53,6 +54,13 @@ def files_with_work(files: RunFiles) -> list[Path]:
 def earlier_times(identity: JSONObject) -> list[Times]:
     """The times that episodes took before they were continued. They count for the run, but no sample records them."""
     return [Times(**times) for times in identity.get(EARLIER_TIMES, ())]
+
+
+def with_earlier_times(identity: JSONObject, times: Iterable[Times]) -> JSONObject:
+    """The identity with `times` as its `earlier_times`. Without any, it lacks the key."""
+    settings = {name: value for name, value in identity.items() if name != EARLIER_TIMES}
+    stored = list(map(asdict, times))
+    return {**settings, EARLIER_TIMES: stored} if stored else settings
 
 
 def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
 from typing import Annotated, Any, Self, TypeVar
 
@@ -41,6 +41,10 @@ class Times:
     judged_at: Seconds | None = None
     generation_session: int | None = None
     judging_session: int | None = None
+
+    def without_judging(self) -> Times:
+        """The times of a sample that will be judged again. The session number is kept, so that it is not reused."""
+        return replace(self, judging_started_at=None, judged_at=None)
 
 
 @dataclass(frozen=True, slots=True)

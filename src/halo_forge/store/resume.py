@@ -169,9 +169,7 @@ def _requeue(files: RunFiles, is_selected: Callable[[SampleKey], bool]) -> None:
     with closing(disk.Appender(files.generated)) as generated:
         for judged in intact_lines(files.samples, decode_judged):
             if is_selected(judged.sample.key) and queued.add_new(judged.sample.key):
-                # The session number is kept, so that it is not reused.
-                times = replace(judged.times, judging_started_at=None, judged_at=None)
-                generated.append(encode_generated(GeneratedSample(judged.sample, times)))
+                generated.append(encode_generated(GeneratedSample(judged.sample, judged.times.without_judging())))
 
 
 def _valid_lines(files: RunFiles) -> Iterator[bytes]:

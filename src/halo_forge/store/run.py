@@ -6,19 +6,19 @@ import json
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import Appender, RunFiles
 from halo_forge.store.following import line_at
 from halo_forge.store.identity import (
-    EARLIER_TIMES,
     Reconcile,
     earlier_times,
     read_identity,
     require_equal,
     resumed_identity,
+    with_earlier_times,
 )
 from halo_forge.store.lines import (
     GeneratedSample,
@@ -132,15 +132,20 @@ class RunStore:
             _back_up_outdated(files, is_new=resumed is None)
             identity = requested if resumed is None else resumed
             if resumed is not None and not _has_texts(files):  # the earlier times are those of deleted episodes
-                identity = {name: value for name, value in identity.items() if name != EARLIER_TIMES}
+                identity = with_earlier_times(identity, ())
+
+            if continues is not None and any(stored_samples(files, continues)):
+                disk.back_up(files, [files.result], copied=[files.samples])  # before `rejudge` moves the samples away
 
             # The identity is written after these steps, so that old verdicts never appear under a new one.
             if resumed is not None and rejudge:
                 for try_files in (*files.of_all_tries(), files):
                     requeue_judged(try_files)
                     rename_waiting(try_files, renamed or {})
+                identity = with_earlier_times(identity, map(Times.without_judging, earlier_times(identity)))
             if continues is not None:  # after a crash, these episodes just end again
-                identity = _continue_episodes(files, identity, continues)
+                spans = reopen(files, identity, continues)
+                identity = with_earlier_times(identity, [*earlier_times(identity), *spans.as_times()])
             if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
                 disk.atomic_write(files.run, [encode_document(identity)], locks=locks)
 
@@ -345,12 +350,3 @@ def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
             disk.back_up(files, [files.tries])
         if files.hardware.exists():
             disk.remove(files.hardware)
-
-
-def _continue_episodes(files: RunFiles, identity: JSONObject, continues: SampleFilter) -> JSONObject:
-    """Reopen the chosen episodes of a locked run. Returns `identity` with the times that they have taken."""
-    if next(stored_samples(files, continues), None) is None:
-        return identity
-    disk.back_up(files, [files.result], copied=[files.samples])
-    spans = reopen(files, identity, continues)
-    return {**identity, EARLIER_TIMES: [*identity.get(EARLIER_TIMES, ()), *map(asdict, spans.as_times())]}

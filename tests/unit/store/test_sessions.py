@@ -149,6 +149,25 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
         assert (len(earlier_times(store.identity)), store.session) == (4, 2)
 
 
+def test_a_run_that_is_continued_and_judged_again_keeps_its_old_result_with_its_samples(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store:
+        judge(store, episode(0, Ending.STEP_LIMIT))
+        store.write_result({})
+    before = [path.read_bytes() for path in (files.result, files.samples)]
+    RunStore.open(files.result, IDENTITY, continues=at_limit, rejudge=True).close()
+    assert [Path(f"{path}.old-1").read_bytes() for path in (files.result, files.samples)] == before
+
+
+def test_judging_again_drops_the_earlier_judging_times_of_continued_episodes(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store:
+        judge(store, episode(0, Ending.STEP_LIMIT))
+    with RunStore.open(files.result, IDENTITY, continues=at_limit) as store:
+        before = phase_spans(earlier_times(store.identity))
+    with RunStore.open(files.result, {}, reconcile=lambda _, stored, __: stored, rejudge=True) as store:
+        after = phase_spans(earlier_times(store.identity))
+    assert (before.judging_s, after.judging_s, after.generation) == (1.25, None, before.generation)
+
+
 def test_a_refused_episode_keeps_its_steps_for_the_retry(files: RunFiles) -> None:
     with RunStore.open(files.result, IDENTITY) as store:
         judge(store, replace(episode(0, Ending.REFUSED), refusal="No."))
