@@ -1,7 +1,7 @@
 """Follows a run that another process may be writing, for its live views. It takes no lock, and writes nothing.
 
 Each line is read once. Texts stay on disk: memory holds byte offsets, from which single samples are read when they are
-wanted. A line without its newline is left for the next time, and damaged lines are skipped.
+wanted. An incomplete last line is left for the next time, and damaged lines are skipped.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _COMPARED_BYTES = 256  # compared to tell whether a file is still the one that w
 
 
 class Tail:
-    """Reads the complete lines that are appended to a file, like ``tail -f``. A missing file has no lines."""
+    """Reads the JSON lines that are appended to a file, like ``tail -f``. A missing file has no lines."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -45,8 +45,8 @@ class Tail:
         except FileNotFoundError:
             return True
 
-    def new_lines(self, decode: Callable[[bytes], T]) -> Iterator[tuple[int, T]]:
-        """The intact lines that were not yet read, decoded, each with its offset; none if the file `was_replaced`."""
+    def new_lines(self, decode: Callable[[bytes], T | None]) -> Iterator[tuple[int, T]]:
+        """The offset and value of each new line for which `decode` gives one; none if the file `was_replaced`."""
         try:
             file = self._path.open("rb", _BUFFER_BYTES)
         except FileNotFoundError:
@@ -57,16 +57,17 @@ class Tail:
             self._inode = os.fstat(file.fileno()).st_ino
             file.seek(self._offset)
             for raw in file:
-                if not raw.endswith(b"\n"):
-                    return
-                start = self._offset
-                self._offset += len(raw)
-                self._last_bytes = raw[-_COMPARED_BYTES:]
                 try:
                     line = decode(raw)
                 except ValueError:
-                    continue
-                yield start, line
+                    if not raw.endswith(b"\n"):  # it may still be completed
+                        return
+                    line = None
+                start = self._offset
+                self._offset += len(raw)
+                self._last_bytes = raw[-_COMPARED_BYTES:]
+                if line is not None:
+                    yield start, line
 
     def _is_same_file(self, file: BinaryIO) -> bool:
         if os.fstat(file.fileno()).st_ino != self._inode:
@@ -155,8 +156,7 @@ class StoreFollower:
         if self._steps.was_replaced():
             self._forget_steps()
         for offset, line in self._steps.new_lines(self._decode_running_step):
-            if line is not None:
-                self._add_step(offset, line)
+            self._add_step(offset, line)
 
     def _forget_steps(self) -> None:
         self._steps = Tail(self._files.steps)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -45,20 +46,28 @@ def add_steps(files: RunFiles, *steps: tuple[int, int, Step]) -> None:
 def test_a_tail_gives_each_complete_line_once(tmp_path: Path) -> None:
     path = tmp_path / "lines"
     tail = Tail(path)
-    assert (list(tail.new_lines(bytes)), tail.was_replaced()) == ([], False)
-    append(path, b"a\n", b"bb\n", b"c")
-    assert list(tail.new_lines(bytes)) == [(0, b"a\n"), (2, b"bb\n")]
-    append(path, b"c\n")
-    assert (list(tail.new_lines(bytes)), tail.was_replaced()) == ([(5, b"cc\n")], False)
+    assert (list(tail.new_lines(json.loads)), tail.was_replaced()) == ([], False)
+    append(path, b"[1]\n", b"[22]\n", b"[3")
+    assert list(tail.new_lines(json.loads)) == [(0, [1]), (4, [22])]
+    append(path, b"3]\n")
+    assert (list(tail.new_lines(json.loads)), tail.was_replaced()) == ([(9, [33])], False)
 
     content = path.read_bytes()
-    path.write_bytes(b"a\nbb\ndd\ne\n")  # the same inode
-    assert (tail.was_replaced(), list(tail.new_lines(bytes))) == (True, [])
+    path.write_bytes(b"[1]\n[22]\n[44]\n[5]\n")  # the same inode
+    assert (tail.was_replaced(), list(tail.new_lines(json.loads))) == (True, [])
     atomic_write(path, [content])  # the same content
     assert tail.was_replaced()
     path.unlink()
     assert tail.was_replaced()
     assert line_at(path, 0, decode_line) is None
+
+
+def test_a_whole_last_line_counts_without_its_newline(files: RunFiles) -> None:
+    follower = StoreFollower(files)
+    append(files.samples, judged_line(0), judged_line(1).rstrip())  # as some editors save a file
+    assert [judged.sample.index for judged in follower.read_new()] == [0, 1]
+    append(files.samples, b"\n", judged_line(2))
+    assert ([judged.sample.index for judged in follower.read_new()], follower.is_outdated()) == ([2], False)
 
 
 def test_a_sample_moves_from_playing_to_waiting_to_judged(files: RunFiles) -> None:
