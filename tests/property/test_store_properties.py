@@ -18,6 +18,7 @@ from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times, pha
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import (
     JudgedLine,
+    decode_as,
     decode_generated,
     decode_judged,
     encode_generated,
@@ -108,11 +109,11 @@ def test_any_bytes_are_a_line_or_a_value_error(line: bytes, data: st.DataObject)
 
 
 def test_both_readers_agree_on_any_value_of_any_field() -> None:
-    """msgspec parses no NaN, so the key "other" makes `JudgedLine.read` use its second reader."""
+    """msgspec parses no NaN, so the key "other" makes `decode_as` use its second reader."""
 
     def found(line: object) -> str | None:
         try:
-            return repr(JudgedLine.read(json.dumps(line).encode()))
+            return repr(decode_as(JudgedLine, json.dumps(line).encode()))
         except ValueError:
             return None
 

@@ -130,5 +130,5 @@ def _json_equal(a: Any, b: Any) -> bool:
     if isinstance(a, list) and isinstance(b, list):
         return len(a) == len(b) and all(map(_json_equal, a, b))
     if isinstance(a, dict) and isinstance(b, dict):
-        return not differences(a, b) if a and b else a == b
+        return not differences(a, b)
     return bool(a == b)

@@ -10,7 +10,7 @@ import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
-from typing import Annotated, Any, Self, TypeVar
+from typing import Annotated, Any, TypeVar
 
 import msgspec
 
@@ -133,11 +133,6 @@ class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
     episode: Episode | None = None
     times: Times
 
-    @classmethod
-    def read(cls, raw: bytes) -> Self:
-        """The fields of a line. Raises `ValueError` if the line does not match this class."""
-        return decode_as(cls, raw)
-
 
 class JudgedLine(GeneratedLine, frozen=True, kw_only=True):
     """A line of ``x.samples.jsonl``. Definitions: docs/reference/results.md."""
@@ -259,13 +254,13 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> JSONObject:
 
 def decode_generated(raw: bytes) -> GeneratedSample:
     """The generated sample in a line. Raises `ValueError` if the line is not one."""
-    line = GeneratedLine.read(raw)
+    line = decode_as(GeneratedLine, raw)
     return GeneratedSample(_extract(line, Sample), line.times)
 
 
 def decode_judged(raw: bytes) -> JudgedSample:
     """The judged sample in a line. Raises `ValueError` if the line is not one."""
-    line = JudgedLine.read(raw)
+    line = decode_as(JudgedLine, raw)
     return JudgedSample(_extract(line, Sample), _extract(line, Verdict), line.times, line.judge_revision)
 
 

@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
@@ -22,6 +23,7 @@ from halo_forge.store.lines import (
     JudgedLine,
     JudgedSample,
     Times,
+    decode_as,
     decode_generated,
     decode_judged,
     decode_lines,
@@ -117,7 +119,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
 def peek(files: RunFiles, on_verdict: OnVerdict = lambda *_: None) -> StoredProgress:
     """The progress that `resume` would find. It only reads, so the run may be in progress."""
     progress = StoredProgress()
-    for raw, line in decode_lines(files.samples, JudgedLine.read):
+    for raw, line in decode_lines(files.samples, partial(decode_as, JudgedLine)):
         if line is None:
             continue
         progress.advance_session(line.times)
@@ -175,7 +177,7 @@ def _requeue(files: RunFiles, is_selected: Callable[[SampleKey], bool]) -> None:
 def _valid_lines(files: RunFiles) -> Iterator[bytes]:
     """The first line with a verdict for each sample: no judge errors, and no damaged or repeated lines."""
     seen = SampleKeys()
-    for raw, line in decode_lines(files.samples, JudgedLine.read):
+    for raw, line in decode_lines(files.samples, partial(decode_as, JudgedLine)):
         if line is not None and line.outcome is not Outcome.JUDGE_ERROR and seen.add_new((line.problem_id, line.index)):
             yield raw
 
