@@ -1,4 +1,4 @@
-"""Reads and writes ``x.pending.jsonl``, which says what the result of an unfinished run will cover.
+"""Defines and reads ``x.pending.jsonl``, whose one line says what the result of an unfinished run will cover.
 
 A session writes the file before it starts to work, and removes it when it has written the result. Only readers use it:
 resuming does not depend on it.
@@ -6,10 +6,10 @@ resuming does not depend on it.
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from halo_forge.store.lines import decode_as, encode_line
+from halo_forge.store.lines import decode_as
 from halo_forge.types import JSONObject, Language, LimitOverrides, Prices, Problem, TestStyle
 
 
@@ -73,10 +73,6 @@ class PendingResult:
     ks: tuple[int, ...] = (1,)
     metrics: tuple[str, ...] = ()
     prices: Prices | None = None
-
-    def encode(self) -> bytes:
-        """The content of the file, which is one line."""
-        return encode_line(asdict(self))
 
 
 def read_pending(path: Path) -> PendingResult | None:

@@ -6,7 +6,7 @@ import json
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
 from halo_forge.store import files as disk
@@ -294,7 +294,7 @@ class RunStore:
     def write_pending(self, pending: PendingResult) -> None:
         """Mark the run as unfinished until `write_result`, and say what its result will cover."""
         with self._writing():
-            disk.atomic_write(self.files.pending, [pending.encode()])
+            disk.atomic_write(self.files.pending, [encode_line(asdict(pending))])
 
     def write_result(self, result: JSONObject) -> None:
         """Write the result file atomically. An existing result of this run is replaced."""
