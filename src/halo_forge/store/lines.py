@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
-from typing import Annotated, Any, Self, TypeVar
+from typing import Annotated, Any, TypeVar
 
 import msgspec
 
@@ -41,6 +41,10 @@ class Times:
     judged_at: Seconds | None = None
     generation_session: int | None = None
     judging_session: int | None = None
+
+    def without_judging(self) -> Times:
+        """The times of a sample that will be judged again. The session number is kept, so that it is not reused."""
+        return replace(self, judging_started_at=None, judged_at=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,11 +132,6 @@ class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
     refusal: str | None = None
     episode: Episode | None = None
     times: Times
-
-    @classmethod
-    def read(cls, raw: bytes) -> Self:
-        """The fields of a line. Raises `ValueError` if the line does not match this class."""
-        return decode_as(cls, raw)
 
 
 class JudgedLine(GeneratedLine, frozen=True, kw_only=True):
@@ -255,13 +254,13 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> JSONObject:
 
 def decode_generated(raw: bytes) -> GeneratedSample:
     """The generated sample in a line. Raises `ValueError` if the line is not one."""
-    line = GeneratedLine.read(raw)
+    line = decode_as(GeneratedLine, raw)
     return GeneratedSample(_extract(line, Sample), line.times)
 
 
 def decode_judged(raw: bytes) -> JudgedSample:
     """The judged sample in a line. Raises `ValueError` if the line is not one."""
-    line = JudgedLine.read(raw)
+    line = decode_as(JudgedLine, raw)
     return JudgedSample(_extract(line, Sample), _extract(line, Verdict), line.times, line.judge_revision)
 
 
