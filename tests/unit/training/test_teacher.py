@@ -30,6 +30,7 @@ from support.rafting import candidate
         ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
         ("only with --price-in or", "only with --teacher-option price-in or"),
         ("fix it, and add --retry-refused", "fix it, and start over with --fresh"),
+        ("halo-forge sets that field; use --samples", "halo-forge sets that field; use --train-samples"),
     ],
 )
 def test_advice_for_the_teacher_names_options_of_the_training_commands(advice: str, expected: str) -> None:
