@@ -33,9 +33,8 @@ def warn_of_passes_in_process(problems: Sequence[Problem], listener: Listener) -
     """Warn of the problems for which the judge chooses one process. A benchmark's pass rests on that process alone."""
     if count := sum(problem.in_process is None and runs_in_process(problem) for problem in problems):
         why = "need the answer's process, where a pass can be forged"
-        listener(
-            Note(f"warning: the tests of {count} of {len(problems)} problems {why}; --allow-in-process hides this")
-        )
+        hint = "--allow-in-process hides this"
+        listener(Note(f"warning: the tests of {count} of {len(problems)} problems {why}; {hint}"))
 
 
 def _is_needlessly_in_process(problem: Problem) -> bool:

@@ -1,7 +1,7 @@
 """Selects the samples that RAFT trains a model on: the good ones, without duplicates, and a few for each problem.
 
-`select` is the entry point. `reward` grades a verdict, and `normalised_program` makes programs equal that differ only
-in comments and the amount of white space. Each dropped sample is counted under one reason.
+`select` is the entry point. `reward` grades a verdict, and `normalised_program` recognises duplicates: Python by its
+syntax tree, and other code by its text. Each dropped sample is counted under one reason.
 
 Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
 and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
@@ -203,7 +203,7 @@ def select(
     usable = [c for c in judged if _has_regular_end(c) and not _is_failed_repair(c)]
     min_reward = _required_rewards(usable, rules.keep)
     finished_ids = _finished_problems(c for c in usable if reward(c.verdict) >= min_reward[c.sample.problem_id])
-    solved_ids = solved_problems(judged, rules)
+    solved_ids = solved_problems(candidates, rules)
     kept: list[TrainingCandidate] = []
     dropped: Counter[Dropped] = Counter()
     duplicates = DuplicateFilter(rules.per_problem)
