@@ -139,9 +139,9 @@ def with_elapsed_time(activity: str, seconds: float) -> str:
     return f"{activity} … {minutes}:{rest:02}"
 
 
-def without_plans(listener: Listener) -> Listener:
-    """Wrap `listener` to drop `Planned` events, for a command that has already shown the plan of all its runs."""
-    return lambda event: None if isinstance(event, Planned) else listener(event)
+def without_events(listener: Listener, *kinds: type[Event]) -> Listener:
+    """Wrap `listener` to drop these events, for a command that shows the plan or the results of all its runs itself."""
+    return lambda event: None if isinstance(event, kinds) else listener(event)
 
 
 def ignore(event: Event) -> None:

@@ -35,7 +35,7 @@ from halo_forge.store.files import RunFiles, store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
 from halo_forge.types import Problem
-from halo_forge.types.events import Event, Finished, Listener, Note, Progress
+from halo_forge.types.events import Event, Listener, Note, Progress
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -107,7 +107,7 @@ class SampledModel:
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
         is_outdated_soon = isinstance(event, Note) and event.text.startswith((PARTIAL_RUN_NOTE, OLD_VERDICTS_NOTE))
-        if not isinstance(event, Finished) and not is_outdated_soon:  # both are only about one stage
+        if not is_outdated_soon:  # such a note is only about one stage
             self.listener(event)
 
 

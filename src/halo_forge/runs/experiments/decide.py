@@ -47,7 +47,7 @@ from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
 from halo_forge.types import Problem
-from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
+from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
@@ -191,7 +191,7 @@ def _prepare(
                 changes["max_tokens"] = _gap_limit(entry, problem_set.problems, outputs)
             run = RunSpec(**entry.given() | changes)
             earlier = earlier_runs(name, run, problem_set)
-            sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
+            sides.append(SampledModel(name, run, without_events(listener, Planned, Finished), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if lost := len(problem_set.problems) - len(problems):

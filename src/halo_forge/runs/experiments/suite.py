@@ -40,7 +40,7 @@ from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import stored_prompt_revision
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.ownership import Output, declare, head_matches
-from halo_forge.types.events import Event, Finished, Listener, Note, Planned, waiting, without_plans
+from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
@@ -93,7 +93,7 @@ def run_suite(
             results[cell] = stored_result
             continue
         listener(Note(title))
-        result, failure = _run_cell(spec, without_plans(listener), cancel)
+        result, failure = _run_cell(spec, without_events(listener, Planned, Finished), cancel)
         if result is not None:
             results[cell] = result
         if failure is None:
@@ -161,16 +161,11 @@ def _check(
 
 def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:
     """Run one model on one benchmark. Returns the result (``None`` if samples are missing) and any failure message."""
-
-    def listen(event: Event) -> None:
-        if not isinstance(event, Finished):  # the suite's table shows the result later
-            listener(event)
-
     stop_if_cancelled(cancel)
     if callable(spec.model):
         spec = spec.model_copy(update={"model": _with_engine_errors(spec.model)})
     try:
-        result = execute_in_child(spec, listen, cancel)
+        result = execute_in_child(spec, listener, cancel)
     except Cancelled:
         raise
     except HaloForgeError as error:

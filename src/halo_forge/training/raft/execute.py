@@ -63,7 +63,7 @@ from halo_forge.training.select import SelectionRules, TrainingCandidate, sample
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
 from halo_forge.types import JSONObject
-from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
+from halo_forge.types.events import Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
@@ -264,7 +264,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
         plan,
         paths,
         cancel,
-        without_plans(listener),
+        without_events(listener, Planned),
         rejudges_earlier=paths.corrected.exists(),
         base_name=source.name,
         allow_in_process=spec.allow_in_process,
