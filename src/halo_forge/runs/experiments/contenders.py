@@ -75,16 +75,16 @@ class SampledModel:
 
         for earlier in self.earlier:
             original = quote_path(str(earlier.result))
-            _copy_run(earlier, own)
             try:
+                _copy_run(earlier, own)
                 result = self._resume_with_current_verdicts(settings)
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
-                for file in own.all():  # a copy that does not fit would block the next attempt
+                for file in own.all():  # a copy that is partial or does not fit would block the next attempt
                     file.unlink(missing_ok=True)
                 shutil.rmtree(own.tries, ignore_errors=True)
-                if not isinstance(error, StoreError):
+                if not isinstance(error, StoreError) or isinstance(error.__cause__, OSError):  # such as a full disk
                     raise
                 self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
             else:

@@ -298,11 +298,13 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
 
 def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
+    if result.missing:  # they would bias the decision, as in `_check_complete`
+        raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     if "sampling" in result.run and other.is_agent != is_agent(result):
-        way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")
-        raise UserError(f"{path} was measured with {way}; give {advice}")
+        reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
+        raise UserError(f"{path} was measured with {reason}")
     tokens = result.setting("sampling", "max_tokens")
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import os
 import re
@@ -203,6 +204,14 @@ def test_a_stored_baseline_may_have_a_name_that_starts_like_a_url() -> None:
 
 
 @pytest.mark.skipif(shutil.which("x86_64-w64-mingw32-g++") is None, reason="not installed: x86_64-w64-mingw32-g++")
+def test_a_stored_baseline_with_missing_samples_prevents_a_decision() -> None:
+    write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
+    run(model=BAD, samples=1)
+    assert refusal(decided, "r.json", GOOD, require="better", kind=EngineError) == (
+        "no decision: r.json lacks samples; finish its run, or give its model"
+    )
+
+
 def test_a_stored_baseline_may_only_have_been_compiled() -> None:
     write_problems(IDS, language="cpp")
     run(model=BAD, samples=1, verifier="mingw")
@@ -236,7 +245,7 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     for settings, message in [
         ({"output": "."}, "--output would replace bad.json, which is an input; choose another --output"),
         ({"tries": 2}, "--tries needs two models, and bad.json is a result; give its model, or use benchmark compare"),
-        ({"agent": True}, "bad.json was measured with single answers; give --no-agent"),
+        ({"max_steps": 3}, "bad.json was measured with single answers; give --no-agent and no agent option"),
         ({"max_tokens": 9}, "bad.json was measured with another token limit; give --max-tokens 512"),
     ]:
         assert refusal(planned, "bad.json", GOOD, **settings) == message
@@ -518,6 +527,18 @@ def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.Mo
         with pytest.raises(KeyboardInterrupt):
             decided(BAD, SAME, max_samples=1)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8
+
+
+def test_half_a_copy_is_not_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fill_the_disk(source: Path, target: Path) -> None:
+        target.write_bytes(source.read_bytes()[:-9])
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    run(model=BAD, samples=1, output=None)
+    with monkeypatch.context() as patch:
+        patch.setattr(shutil, "copyfile", fill_the_disk)
+        assert "No space left on device" in refusal(decided, BAD, SAME, max_samples=1)
+    assert "note: the samples of results/bad-p.json are used" in decided(BAD, SAME, max_samples=1)[1].notes
 
 
 def test_new_samples_in_a_copy_are_kept_after_a_mistake() -> None:
