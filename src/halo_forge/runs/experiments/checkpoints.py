@@ -20,8 +20,9 @@ from halo_forge.results.stages import BASE
 from halo_forge.runs.experiments.suite import declare_files, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.fields import parse_metrics
-from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.outputs import run_outputs, safe_name
 from halo_forge.runs.publish import write_comparison_page
+from halo_forge.store.ownership import set_aside
 from halo_forge.types.events import Listener, Note
 
 _STATE_FILE = "trainer_state.json"  # transformers' Trainer writes it last
@@ -50,8 +51,7 @@ def measure_curve(
     measured = run_suite(suite, listener, cancel, **redo)
 
     results = list(measured.results.values())
-    if not any(redo.values()):
-        results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener)
+    results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener, **redo)
     metrics = parse_metrics(suite.shared.get("metrics"))
     comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)
     failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
@@ -91,7 +91,7 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
     return finished
 
 
-def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener) -> list[Result]:
+def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener, **redo: bool) -> list[Result]:
     """The stored results of this run's checkpoints that the trainer has deleted (``save_total_limit``)."""
     run = Path([*suite.models.values()][-1]["model"]).parent
     kept = []
@@ -103,7 +103,10 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: List
             source = Path(str(result.setting("model", "source"))).expanduser()
             is_of_this_run = source.parent.resolve() == run.resolve()
             has_pass_at_k = all(count.n >= k for count in (result.problems or {}).values())
-            if is_of_this_run and has_pass_at_k and result.unfinished is None and not obstacles([latest, result]):
+            if is_of_this_run and redo.get("fresh"):  # or a result of an earlier training would be in the next table
+                for output in run_outputs(file):
+                    set_aside(output.path)
+            elif is_of_this_run and has_pass_at_k and not redo.get("rejudge") and not obstacles([latest, result]):
                 kept.append(result)
     if kept:
         names = ", ".join(result.name for result in _by_step(kept))

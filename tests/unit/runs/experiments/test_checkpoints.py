@@ -14,12 +14,14 @@ from halo_forge.cli.commands.benchmark import CheckpointsOptions
 from halo_forge.cli.handlers.suite import measure_folder
 from halo_forge.comparison import compare
 from halo_forge.errors import ModelError, UserError
+from halo_forge.models.base import ModelInfo
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
+from halo_forge.runs.experiments.suite_file import read_suite
 from halo_forge.types.events import Event, Note
 from support.comparing import RUN, write_result
-from support.running import write_problems
+from support.running import FakeEngine, write_problems
 
 
 @pytest.fixture(autouse=True)
@@ -101,6 +103,28 @@ def test_a_curve_grows_and_keeps_deleted_checkpoints(small_directory: Path) -> N
     assert Path("results/out/p/checkpoint-5.json").stat().st_mtime_ns == written_at
     shutil.rmtree("out/checkpoint-5")
     assert measured() == ["checkpoint-5", "checkpoint-10"]
+
+
+@pytest.mark.usefixtures("calls")
+def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(monkeypatch: pytest.MonkeyPatch) -> None:
+    def measured(step: int, **redo: bool) -> list[str]:
+        (place := Path("out", f"checkpoint-{step}")).mkdir(parents=True, exist_ok=True)
+        for name in ("config.json", "tokenizer_config.json", "model.safetensors"):
+            (place / name).write_text("{}")
+        info = ModelInfo("fake", str(place), "transformers", "1.0")
+        FakeEngine(info).install(monkeypatch)
+        settings = {"prompts": "p.jsonl", "samples": 1, "workers": 1, "engine": "transformers"}
+        suite = read_suite({**settings, "models": [info.source], "hardware_metrics": False})
+        comparison, _ = measure_curve(suite, None, print, threading.Event(), **redo)
+        return [row.result.name for row in comparison.rows]
+
+    write_problems(["a"])
+    monkeypatch.setattr("halo_forge.models.registry.missing_packages_for", lambda engine: [])
+    measured(900)
+    shutil.rmtree("out")
+    assert measured(100) == ["checkpoint-100", "checkpoint-900"]
+    assert measured(100, fresh=True) == measured(100) == ["checkpoint-100"]
+    assert Path("results/suite/p/checkpoint-900.samples.jsonl.old-1").exists()
 
 
 def stored(name: str, source: str, samples: int = 1) -> Result:
