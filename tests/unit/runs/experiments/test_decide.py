@@ -203,7 +203,6 @@ def test_a_stored_baseline_may_have_a_name_that_starts_like_a_url() -> None:
     assert [one.title for one in planned("httpx.json", SAME).runs] == ["same"]
 
 
-@pytest.mark.skipif(shutil.which("x86_64-w64-mingw32-g++") is None, reason="not installed: x86_64-w64-mingw32-g++")
 def test_a_stored_baseline_with_missing_samples_prevents_a_decision() -> None:
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
     run(model=BAD, samples=1)
@@ -212,6 +211,7 @@ def test_a_stored_baseline_with_missing_samples_prevents_a_decision() -> None:
     )
 
 
+@pytest.mark.skipif(shutil.which("x86_64-w64-mingw32-g++") is None, reason="not installed: x86_64-w64-mingw32-g++")
 def test_a_stored_baseline_may_only_have_been_compiled() -> None:
     write_problems(IDS, language="cpp")
     run(model=BAD, samples=1, verifier="mingw")
