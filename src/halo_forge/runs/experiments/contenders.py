@@ -36,7 +36,7 @@ from halo_forge.store.files import RunFiles, store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
 from halo_forge.types import Problem
-from halo_forge.types.events import Event, Finished, Listener, Note, Progress
+from halo_forge.types.events import Event, Listener, Note, Progress
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -76,16 +76,16 @@ class SampledModel:
 
         for earlier in self.earlier:
             original = quote_path(str(earlier.result))
-            _copy_run(earlier, own)
             try:
+                _copy_run(earlier, own)
                 result = self._resume_with_current_verdicts(settings)
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
-                for file in own.all():  # a copy that does not fit would block the next attempt
+                for file in own.all():  # a copy that is partial or does not fit would block the next attempt
                     file.unlink(missing_ok=True)
                 shutil.rmtree(own.tries, ignore_errors=True)
-                if not isinstance(error, StoreError):
+                if not isinstance(error, StoreError) or isinstance(error.__cause__, OSError):  # such as a full disk
                     raise
                 self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
             else:
@@ -108,7 +108,7 @@ class SampledModel:
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
         is_outdated_soon = isinstance(event, Note) and event.text.startswith((PARTIAL_RUN_NOTE, OLD_VERDICTS_NOTE))
-        if not isinstance(event, Finished) and not is_outdated_soon:  # both are only about one stage
+        if not is_outdated_soon:  # such a note is only about one stage
             self.listener(event)
 
 

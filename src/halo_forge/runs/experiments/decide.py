@@ -48,7 +48,7 @@ from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
 from halo_forge.types import Problem
-from halo_forge.types.events import Listener, Note, Planned, ignore, without_plans
+from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
@@ -192,7 +192,7 @@ def _prepare(
                 changes["max_tokens"] = _gap_limit(entry, problem_set.problems, outputs)
             run = RunSpec(**entry.given() | changes)
             earlier = earlier_runs(name, run, problem_set)
-            sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
+            sides.append(SampledModel(name, run, without_events(listener, Planned, Finished), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if lost := len(problem_set.problems) - len(problems):
@@ -299,11 +299,13 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
 
 def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
+    if result.missing:  # they would bias the decision, as in `_check_complete`
+        raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     if "sampling" in result.run and other.is_agent != is_agent(result):
-        way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")
-        raise UserError(f"{path} was measured with {way}; give {advice}")
+        reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
+        raise UserError(f"{path} was measured with {reason}")
     tokens = result.setting("sampling", "max_tokens")
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
