@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
@@ -102,8 +103,6 @@ class RunWatch:
         ResultFileError: from any method, if the run's files cannot be read.
     """
 
-    store: StoreFollower
-
     def __init__(self, files: RunFiles) -> None:
         self.files = files
         self.state: RunState | None = None
@@ -158,8 +157,8 @@ class RunWatch:
             with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
                 result = with_tries(result, self._problems.values(), tries_of(result, self.files), pending.prices)
 
-        path, name = self.files.result, self.files.result.name.removesuffix(".json")
-        return result.model_copy(update={"intervals": Intervals(), "path": str(path), "name": name})
+        counts = without_home(result.problems)  # as in a result file, so that the two can be paired
+        return result.model_copy(update={"intervals": Intervals(), "problems": counts, "path": str(self.files.result)})
 
     @contextlib.contextmanager
     def _reading(self) -> Iterator[None]:

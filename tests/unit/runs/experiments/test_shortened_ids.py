@@ -13,7 +13,7 @@ import pytest
 from halo_forge.comparison import tabulate
 from halo_forge.errors import UserError
 from halo_forge.report.html import evidences_of, to_html, to_served_html
-from halo_forge.results import evidence_of
+from halo_forge.results import evidence_of, load_results
 from halo_forge.results.inspecting import samples_of
 from halo_forge.runs.experiments.decide import decide
 from halo_forge.runs.experiments.decide_settings import DecideSettings
@@ -52,6 +52,16 @@ def test_a_page_lists_each_problem_once(ids: list[str]) -> None:
     for page, names in ((saved, SHORT), (served, ids)):  # a served page asks the server for a problem by its id
         (index,) = re.findall(rb'>(\{"models":.*?)</script>', page)
         assert [entry["id"] for entry in json.loads(index)["problems"]] == names
+
+
+def test_a_stopped_run_has_the_ids_of_a_finished_one(ids: list[str]) -> None:
+    for output in ("finished.json", "stopped.json"):
+        run(samples=1, tries=2, output=output)
+    Path("stopped.json").unlink()
+    finished, stopped = load_results(["finished.json", "stopped.json"], unfinished=True).results
+    assert list(stopped.problems or ()) == list(finished.problems or ()) == SHORT
+    assert [record["problem_id"] for record in stopped.records()] == ids
+    assert len(evidence_of(stopped).answers) == len(ids)
 
 
 def test_they_are_exported(ids: list[str]) -> None:
