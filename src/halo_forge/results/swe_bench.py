@@ -130,7 +130,7 @@ def read_logs(folder: str) -> Result | None:
         source = Source(str(file), ResultFileError)
         with open_file(str(file), source) as stream:
             data = parse_object(read_text(stream, source), source)
-        if is_report(data) or "pass_at_k" in data:  # the report or the result of a whole run, in a folder "org__model"
+        if is_report(data) or data.keys().isdisjoint((file.parent.name, "resolved")):  # in a folder "org__model"
             continue
         report = data.get(file.parent.name, data)  # {"INSTANCE": {"resolved": …}}, or only the inner object
         if not isinstance(report, dict) or not isinstance(report.get("resolved"), bool):
@@ -158,9 +158,8 @@ def _narrowed(report: Result, others: Sequence[Mapping[str, ProblemCount]], note
     # A result that shares no repository with the report is of another benchmark.
     related = [problems for problems in others if _repositories(problems) & _repositories(is_resolved)]
     if not related:
-        if any("__" in name for problems in others for name in problems):  # such as "django__django-11099"
-            raise ResultFileError(f"{path} has none of the repositories of the other results; name another report")
-        raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
+        what = f"{path} is a report of SWE-bench that has none of the repositories of the other results"
+        raise ResultFileError(f"{what}; name another report, or leave it out")
 
     category_by_id = {name: count.category for problems in related for name, count in problems.items()}
     verdicts = {name: is_resolved[name] for name in category_by_id if name in is_resolved}

@@ -75,6 +75,14 @@ def test_a_result_that_is_named_like_a_log_of_the_grader_is_read_as_a_result(tmp
     assert [result.total for result in load_results([tmp_path]).results] == [1]
 
 
+@pytest.mark.parametrize("content", [{"kind": "halo-forge comparison"}, {"resolved": ["a__b-1"]}, {"tests": 3}])
+def test_another_report_in_the_folder_of_a_model_is_no_log(tmp_path: Path, content: dict[str, object]) -> None:
+    (tmp_path / "org__model").mkdir()
+    write_result(tmp_path / "org__model" / "x.json", [(2, 1)])
+    (tmp_path / "org__model" / REPORT).write_text(json.dumps(content))
+    assert [result.total for result in load_results([tmp_path]).results] == [1]
+
+
 def test_a_leaderboard_entry_does_not_fail_the_problems_of_another_benchmark(tmp_path: Path) -> None:
     (tmp_path / "entry.json").write_text(json.dumps({"resolved": ["a__b-1"]}))
     other = write_result(tmp_path / "other.json", [(1, 1)] * 3)
@@ -82,3 +90,5 @@ def test_a_leaderboard_entry_does_not_fail_the_problems_of_another_benchmark(tmp
     own = write_result(tmp_path / "own.json", [(1, 1)] * 2, problems=counts)
     entry = load_results([other, own, tmp_path / "entry.json"]).results[-1]
     assert (entry.solved, entry.total) == (1, 2)
+    with pytest.raises(ResultFileError, match="a report of SWE-bench that has none of the repositories"):
+        load_results([other, tmp_path / "entry.json"])
