@@ -172,7 +172,9 @@ def warning_lines(run: RaftRun, *, is_brief: bool = False) -> Iterator[CaveatLin
     sets add only new kinds, and faults that make their own numbers wrong.
     """
     test_caveats = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
+    unlike = {pair_label(pair): why for pair, why in run.apart.items()}  # how the conditions of two tests differed
     for title, further in run.further.items():
+        unlike |= {f"{pair_label(pair)}, {title}": why for pair, why in further.apart.items()}
         if further is run.greedy:
             shown = {caveat.kind for _, caveat in test_caveats}
         elif is_brief:
@@ -188,10 +190,10 @@ def warning_lines(run: RaftRun, *, is_brief: bool = False) -> Iterator[CaveatLin
                 if all(caveat.kind != other.kind for _, other in test_caveats):
                     cycle_caveats[caveat.kind] = name, caveat
     yield from named_caveat_lines([*test_caveats, *cycle_caveats.values()])
-    for pair, why in run.apart.items():  # the pairs of models that were tested under different conditions
+    for label, why in unlike.items():
         yield CaveatLine(
             Severity.FAULT,
-            f"{pair_label(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
+            f"{label}: not measured alike ({'; '.join(why)}), so the difference may not come from "
             "training; start again with --fresh, or test both with benchmark run",
         )
 

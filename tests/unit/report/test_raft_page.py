@@ -67,6 +67,17 @@ def test_what_was_not_measured_alike_is_no_verdict() -> None:
         assert ": better" not in words
 
 
+def test_a_further_test_says_why_it_was_not_measured_alike() -> None:
+    data = summary()
+    apart = {"final - baseline": ["engine: vllm in baseline.json, openvino in final.json"]}
+    further = data["test"] | {"prompts": "other", "temperature": 0, "apart": apart}
+    data |= {"greedy": further, "also": [further]}
+    for text in (words_of(page_of(data)), shown(data)):
+        words = " ".join(text.split())
+        for title in ("greedy pass@1", "greedy pass@1 on other"):
+            assert f"final against baseline, {title}: not measured alike (engine: vllm" in words
+
+
 def test_the_chosen_cycles_samples_are_shown() -> None:
     data = summary() | {"chosen_cycle": 1}
     data["cycles"][0]["selection"]["shown"] = ["\n\tfirst\n", "second"]
