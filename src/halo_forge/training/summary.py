@@ -278,7 +278,7 @@ def _teacher_record(samples: Path) -> JSONObject:
     """The teacher's name, and the tokens, money, time and energy of all its rounds and tries."""
     result, sampled = _read(samples), cycle_figures(samples, ks=())
     asked = (judged.sample for _, judged in all_tries(samples, result.max_tries))
-    usage = total_usage(sample for sample in asked if sample.error is None or sample.n_tokens)  # a refusal has no count
+    usage = total_usage(sample for sample in asked if sample.error is None or sample.n_tokens)  # an error has no count
     return {
         "name": result.model,
         "prompt_tokens": usage.prompt,
