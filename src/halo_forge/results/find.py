@@ -195,6 +195,8 @@ def _may_be_result(path: Path) -> bool:
             return False
         if path.suffix != ".json":
             return path.name.endswith("_results.jsonl")
+    elif path.suffix == ".json" and files_of_run(path) is not None:
+        return True
     if starts_like_result(path):  # even if the rest is damaged, so that no model is silently left out
         return True
     try:

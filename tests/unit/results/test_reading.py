@@ -166,6 +166,14 @@ def test_a_damaged_result_is_not_silently_left_out_of_its_folder(tmp_path: Path)
         load(tmp_path)
 
 
+def test_the_emptied_result_of_a_run_is_not_silently_left_out_of_its_folder(tmp_path: Path) -> None:
+    write_result(tmp_path / "a.json", PAIRS)
+    (tmp_path / "b.run.json").write_text('{"problems": {}}')
+    (tmp_path / "b.json").touch()
+    with pytest.raises(ResultFileError, match=r"b\.json: not JSON"):
+        load(tmp_path)
+
+
 def test_a_folder_of_lines_alone(tmp_path: Path) -> None:
     for name in ("a", "b"):
         (tmp_path / f"{name}_results.jsonl").write_text('{"task_id": "p0", "passed": true}\n')
