@@ -94,7 +94,7 @@ class ProblemView:
         state = "" if result.unfinished is None else f" (unfinished: {result.unfinished})"
         yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
         if result.later_tries and lacks_tries(result, files_of_result(result)):
-            yield Text("Not all tries are shown: a file of the later ones is not beside the result.", "yellow")
+            yield Text("Not all tries are shown: a file of the later ones is missing or incomplete.", "yellow")
         is_single = len(problem.judged) == 1 and not (problem.waiting or problem.playing)
         if is_single:
             yield from self._verdict(problem.judged[0][1])
@@ -117,7 +117,7 @@ class ProblemView:
             form = AgentFormat.TEXT if result.setting("sampling", "agent", "format") == "text" else AgentFormat.TOOLS
             yield from self._steps(steps, form, "still running" if is_running(result) else "interrupted")
         if not (problem.judged or problem.waiting or problem.playing):
-            yield Text("\nThe run has no reply of the model for this problem yet.")
+            yield Text("\nNo reply of the model is stored for this problem.")
 
     def _verdict(self, judged: JudgedSample) -> Iterator[Text]:
         yield _verdict_line(judged)

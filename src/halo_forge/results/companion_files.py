@@ -23,6 +23,7 @@ from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.identity import read_identity
+from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -65,7 +66,7 @@ class ResultEvidence:
 Evidence = ResultEvidence  # alias for the name in earlier releases
 
 
-_MAX_ANSWER_CHARS = 64_000  # longer answers are truncated to this many characters
+_MAX_ANSWER_CHARS = 64_000
 
 
 def files_of_result(result: Result | Path) -> RunFiles:
@@ -88,9 +89,9 @@ def with_stored_ids(result: Result) -> Result:
     return result
 
 
-def evidence_of(result: Result) -> ResultEvidence:
-    """The samples and problems that are stored beside `result`."""
-    result = first_try(result)
+def evidence_of(result: Result, *, max_chars: int = _MAX_ANSWER_CHARS) -> ResultEvidence:
+    """The samples and problems that are stored beside `result`. Answers are truncated to `max_chars` characters."""
+    result = with_stored_ids(first_try(result))
     try:
         files = files_of_result(result)
     except ResultFileError as error:
@@ -98,9 +99,11 @@ def evidence_of(result: Result) -> ResultEvidence:
     gaps: list[str] = []
     problem_gaps: list[str] = []
     problems = stored_problems(files, problem_gaps)
-    answers = tuple(_read_answers(files, result, problems, gaps))
+    answers = tuple(_read_answers(files, result, problems, gaps, max_chars))
     if not gaps and result.unfinished is None:  # a running run may have added samples since
         gaps += sample_gaps(result, files, answers)
+        if result.problems:  # a later run may have added problems
+            answers = tuple(a for a in answers if a.sample.problem_id in result.problems or a.verdict.score is None)
     unjudged = tuple(_unjudged(files, result, problems))
     if not answers and not unjudged:
         return ResultEvidence(gaps=tuple(gaps))
@@ -124,11 +127,11 @@ def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem
     return problems
 
 
-def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope | None:
+def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope:
     """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
     samples = result.run.get("samples")
-    problems = {*stored_ids, *(result.problems or {})}
-    return Scope(problems, samples if type(samples) is int else None) if problems else None
+    problems = {*stored_ids, *(with_stored_ids(result).problems or {})}
+    return Scope(problems, samples if type(samples) is int else None)
 
 
 def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
@@ -136,8 +139,7 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     with suppress(HaloForgeError):  # often only the result was copied
         files = files_of_result(result)
         problems = stored_problems(files, gaps=[])
-        scope = scope_of(with_stored_ids(result), stored_ids=())
-        for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
+        for judged in scope_of(result, stored_ids=()).of(read_samples_file(files.samples)):
             outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
             if outline is not None:
                 yield outline, judged.verdict
@@ -181,34 +183,33 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
-    if lacks_tries(result, files):
-        yield f"Not all later tries: {quote_path(files.tries.name)}, or a file in it, is not beside the result."
-        return
-    found = sum(later.verdict.score is not None for answer in answers for later in answer.later)
-    if not differing and found < (count := sum(later.samples for later in result.later_tries.values())):
+    found = sum(len(answer.later) for answer in answers)
+    count = sum(later.samples + later.unscored for later in result.later_tries.values())
+    if not differing and found < count:
         yield f"Not all later tries: {quote_path(files.tries.name)} has {found} of the {count} that the result counts."
 
 
 def lacks_tries(result: Result, files: RunFiles) -> bool:
-    """Whether the result counts later tries, but was copied without one of their files."""
-    counted = (number for number, later in result.later_tries.items() if later.samples or later.unscored)
-    return not all(files.of_try(result.feedback, number).samples.exists() for number in counted)
+    """Whether the file of a later try has fewer lines than the result counts, as after a partial copy."""
+    for number, later in result.later_tries.items():
+        lines = intact_lines(files.of_try(result.feedback, number).samples, decode_line)
+        if sum(1 for _ in lines) < later.samples + later.unscored:
+            return True
+    return False
 
 
 def _read_answers(
-    files: RunFiles, result: Result, problems: Mapping[str, StoredProblem], gaps: list[str]
+    files: RunFiles, result: Result, problems: Mapping[str, StoredProblem], gaps: list[str], max_chars: int
 ) -> Iterable[StoredAnswer]:
     if not files.samples.exists():
         return ()
-    scope = scope_of(result, problems)
     answers: dict[SampleKey, StoredAnswer] = {}
     try:
-        first_tries = read_samples_file(files.samples)
-        in_scope = first_tries if scope is None else scope.of(first_tries)
-        for try_number, judged in read_tries(files, result.feedback, result.max_tries, in_scope):
+        first_tries = scope_of(result, problems).of(read_samples_file(files.samples))
+        for try_number, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
             sample = judged.sample
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
-            shortened = replace(sample, text=truncate(sample.text, _MAX_ANSWER_CHARS))
+            shortened = replace(sample, text=truncate(sample.text, max_chars))
             answer = StoredAnswer(shortened, judged.verdict, outline=outline)
             if try_number > 1:  # append it to the first try, which was read earlier
                 answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))

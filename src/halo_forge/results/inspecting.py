@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
-from halo_forge.results.companion_files import files_of_result, stored_problems, with_stored_ids
+from halo_forge.results.companion_files import files_of_result, scope_of, stored_problems, with_stored_ids
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
@@ -70,8 +70,7 @@ def overview_of(result: Result) -> Overview:
     overview = Overview()
     with suppress(ResultFileError, OSError):
         files = files_of_result(result)
-        problems = {*(result.problems or ()), *stored_problems(files, gaps=[])}
-        follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
+        follower = StoreFollower(files, scope_of(result, stored_problems(files, gaps=[])).has)
         overview.add(follower.read_new())
         overview.playing = tuple(follower.playing.values())
     return overview

@@ -89,6 +89,27 @@ def test_a_missing_file_of_problems_is_named(result: Result, tmp_path: Path) -> 
         result.records()
 
 
+@pytest.mark.parametrize("content", ["", "{\n"])
+def test_damaged_samples_are_not_blamed_on_a_later_run(result: Result, tmp_path: Path, content: str) -> None:
+    (tmp_path / "x.samples.jsonl").write_text(content)
+    with pytest.raises(ResultFileError, match="copy all files"):
+        result.records()
+
+
+def test_a_file_of_tries_that_is_cut_off_is_noticed_in_records_and_by_show(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store, store.open_try(result.feedback, 2) as second:
+        for name in COUNTS:
+            judge(second, sample(0, name), Outcome.ACCEPTED)
+    copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=2)}})
+    assert len(copied.records(later_tries=True)) == 4
+
+    second.files.samples.write_bytes(second.files.samples.read_bytes()[:-20])
+    with pytest.raises(ResultFileError, match="copy all files"):
+        copied.records(later_tries=True)
+    lines = ProblemView(is_full=False).lines(copied, samples_of(copied, "q"))
+    assert any("Not all tries are shown" in line.plain for line in lines)
+
+
 def test_a_running_run_has_records_after_it_has_added_samples(result: Result, tmp_path: Path) -> None:
     running = result.model_copy(update={"unfinished": Unfinished(state=RunState.RUNNING)})
     with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
@@ -96,11 +117,14 @@ def test_a_running_run_has_records_after_it_has_added_samples(result: Result, tm
     assert len(running.records()) == 3
 
 
-def test_the_records_lack_the_problems_that_a_later_run_has_added(result: Result, tmp_path: Path) -> None:
+def test_the_records_and_the_evidence_lack_the_problems_that_a_later_run_has_added(
+    result: Result, tmp_path: Path
+) -> None:
     with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
         store.write_problems(to_stored(Problem(name, "Do it.", Language.PYTHON)) for name in "pqr")
         judge(store, sample(0, "r"), Outcome.ACCEPTED)
     assert [record["problem_id"] for record in result.records()] == ["p", "q"]
+    assert [answer.sample.problem_id for answer in evidence_of(result).answers] == ["p", "q"]
 
 
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:
@@ -126,7 +150,7 @@ def test_one_missing_file_of_tries_is_noticed(result: Result, tmp_path: Path, la
     reader = RunReader(path)
     reader.update()
     for evidence in (evidence_of(reader.result()), reader.evidence()):
-        assert evidence.gaps == ("Not all later tries: x.tries, or a file in it, is not beside the result.",)
+        assert evidence.gaps == ("Not all later tries: x.tries has 0 of the 1 that the result counts.",)
     with pytest.raises(ResultFileError, match="copy all files"):
         reader.result().records(later_tries=True)
 
@@ -166,6 +190,10 @@ def test_samples_belong_to_a_result_that_has_shortened_their_ids(
     assert evidence_of(result).gaps == ()
     assert len(list(stored_outlines(result))) == 1
     assert len(list(episodes_of(result.model_copy(update={"agent": AgentCount.model_construct()})))) == 1
+
+    (tmp_path / "x.problems.jsonl").unlink()
+    assert len(evidence_of(result).answers) == 1
+    assert [*overview_of(result).failed.values()] == [[name]]
 
 
 def test_a_file_of_tries_that_was_copied_in_part_is_noticed(result: Result, tmp_path: Path) -> None:

@@ -110,7 +110,7 @@ class RunReader:
     def _read_finished(self) -> None:
         self._read_problems()
         scope = scope_of(self.result(), self._problems)
-        first = _Try(self._files, StoreFollower(self._files, lambda key: scope is None or scope.has(key)))
+        first = _Try(self._files, StoreFollower(self._files, scope.has))
         for judged in first.store.read_new():
             self._add(first, judged)
         self._tries = [first]
