@@ -79,6 +79,11 @@ def test_an_export_knows_the_problems_that_a_training_tested(
     RunPaths(tmp_path).plan.write_text(json.dumps({"test": [problems.problems[0].id]}))
     assert sources.count_test_problems(name, problems, tmp_path / folder / "final.json") == count
 
+    link = tmp_path / "links" / "of" / "mine"
+    link.parent.mkdir(parents=True)
+    link.symlink_to(tmp_path / folder)
+    assert sources.count_test_problems(name, problems, link / "final.json") == count
+
 
 @pytest.mark.parametrize(
     ("prompts", "name", "problem_id", "count"),
