@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import threading
 import tracemalloc
 from collections import Counter
@@ -109,6 +110,18 @@ def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None
     ran("benchmark", "score", "sums.jsonl", "-p", "add.jsonl", "-o", "sum.json")
     done = ran("data", "export", "copy.json", "sum.json", "--only", "sum.txt", "-o", "sum-rows.jsonl")
     assert (done.status, "copy.tries" in done.err) == (0, False)  # nothing of the copy is exported
+
+
+def test_a_partly_copied_run_is_noticed(ran: CommandLine, tmp_path: Path) -> None:
+    copy = CommandLine(shutil.copytree(ran.directory, tmp_path / "copy"))
+    command = ("data", "export", "run.json", "-o", "rows.jsonl", "--overwrite")
+    assert "missing from" not in copy(*command).err
+
+    copy.write("run.tries/errors-2.samples.jsonl", *copy.lines("run.tries/errors-2.samples.jsonl")[:-1])
+    assert "missing from run.tries" in copy(*command).err
+
+    copy.write("run.samples.jsonl", *copy.lines("run.samples.jsonl")[:-1])
+    assert "run.json does not match its samples" in copy(*command).complaint
 
 
 def test_stored_samples_that_the_result_does_not_count_are_reported(ran: CommandLine) -> None:

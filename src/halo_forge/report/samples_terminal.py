@@ -94,7 +94,7 @@ class ProblemView:
         state = "" if result.unfinished is None else f" (unfinished: {result.unfinished})"
         yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
         if result.later_tries and lacks_tries(result, files_of_result(result)):
-            yield Text("Not all tries are shown: a file of the later ones is not beside the result.", "yellow")
+            yield Text("Not all tries are shown: some of the later ones are not beside the result.", "yellow")
         is_single = len(problem.judged) == 1 and not (problem.waiting or problem.playing)
         if is_single:
             yield from self._verdict(problem.judged[0][1])

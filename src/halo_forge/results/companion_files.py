@@ -23,6 +23,7 @@ from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.identity import read_identity
+from halo_forge.store.lines import read_lines
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -181,18 +182,17 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
-    if lacks_tries(result, files):
-        yield f"Not all later tries: {quote_path(files.tries.name)}, or a file in it, is not beside the result."
-        return
-    found = sum(later.verdict.score is not None for answer in answers for later in answer.later)
-    if not differing and found < (count := sum(later.samples for later in result.later_tries.values())):
+    found = sum(len(answer.later) for answer in answers)
+    count = sum(later.samples + later.unscored for later in result.later_tries.values())
+    if not differing and found < count:
         yield f"Not all later tries: {quote_path(files.tries.name)} has {found} of the {count} that the result counts."
 
 
 def lacks_tries(result: Result, files: RunFiles) -> bool:
-    """Whether the result counts later tries, but was copied without one of their files."""
-    counted = (number for number, later in result.later_tries.items() if later.samples or later.unscored)
-    return not all(files.of_try(result.feedback, number).samples.exists() for number in counted)
+    """Whether the result counts more later tries than their files have whole lines, as after a partial copy."""
+    paths = (files.of_try(result.feedback, number).samples for number in result.later_tries)
+    found = sum(line.endswith(b"\n") for path in paths if path.exists() for line in read_lines(path))
+    return found < sum(later.samples + later.unscored for later in result.later_tries.values())
 
 
 def _read_answers(

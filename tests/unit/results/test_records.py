@@ -126,7 +126,7 @@ def test_one_missing_file_of_tries_is_noticed(result: Result, tmp_path: Path, la
     reader = RunReader(path)
     reader.update()
     for evidence in (evidence_of(reader.result()), reader.evidence()):
-        assert evidence.gaps == ("Not all later tries: x.tries, or a file in it, is not beside the result.",)
+        assert evidence.gaps == ("Not all later tries: x.tries has 0 of the 1 that the result counts.",)
     with pytest.raises(ResultFileError, match="copy all files"):
         reader.result().records(later_tries=True)
 

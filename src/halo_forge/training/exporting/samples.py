@@ -91,7 +91,7 @@ class SampleIndex:
             raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
 
     def add(self, source: ResultSource, allowed_hashes: Container[str], cancel: threading.Event) -> None:
-        """Add all tries of a result's samples. Raises `ResultFileError` if its files hold those of another run."""
+        """Add all tries of a result's samples. Raises `ResultFileError` if they differ from its counts."""
         system_prompt = source.result.setting("sampling", "system_prompt")
         revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
         style = PromptStyle(source.result.setting("model", "prompt_style") or PromptStyle.AUTO)
@@ -139,12 +139,12 @@ class SampleIndex:
             data = pickle.dumps(replace(judged, sample=sample))
             yield problem.hash, number, str(sample.index), attempt, rank, reason is None, data
 
-        # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced file of samples.
+        # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced or partly copied file.
         for name in problems:
             passed = counts[name].c
             failed = counts[name].n - passed
             if scores[name, 1] != passed or scores[name, 0] != failed:
-                raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+                raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
 
     def _describe(self, sample: Sample, attempt: int) -> None:
         """Update the attributes with a usable sample."""
