@@ -102,11 +102,11 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: List
             result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
             is_of_this_run = source.parent.resolve() == run.resolve()
-            has_pass_at_k = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
+            is_usable = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
             if is_of_this_run and redo.get("fresh"):  # or a result of an earlier training would be in the next table
                 for output in run_outputs(file):
                     set_aside(output.path)
-            elif is_of_this_run and has_pass_at_k and not redo.get("rejudge") and not obstacles([latest, result]):
+            elif is_of_this_run and is_usable and not redo.get("rejudge") and not obstacles([latest, result]):
                 kept.append(result)
     if kept:
         names = ", ".join(result.name for result in _by_step(kept))
