@@ -6,6 +6,7 @@ Limits: the base model and an agent's files are identified by their paths, so th
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -182,6 +183,7 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     is left out for earlier releases, which stored another value for the same options.
     """
     identity = {"revision": 1, "stop_after_code": False} | identity  # earlier releases stored neither
+    identity["base"] = os.path.realpath(identity["base"])
     rules = _without(identity["rules"], ("solved_samples",))  # it follows from the other settings
     identity["rules"] = {"references": References.NONE} | rules
     ignored = ("micro_batch", "steps") if identity["revision"] == 1 else ("micro_batch",)

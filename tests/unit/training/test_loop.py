@@ -389,6 +389,13 @@ def test_what_decides_nothing_may_always_change(tmp_path: Path, tokens: int, sam
         claim(place, now)
 
 
+def test_the_base_may_be_named_by_another_path(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=1)
+    check_resumable(place, replace(PLAN, base=PLAN.base.absolute()), knows_base=True)
+    with pytest.raises(StoreError, match=r"\(base: "):
+        check_resumable(place, replace(PLAN, base=tmp_path / PLAN.base), knows_base=True)
+
+
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     assert stored_defaults(RunPaths(tmp_path)) is None
     place = begun(tmp_path, done=1)
