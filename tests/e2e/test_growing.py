@@ -143,7 +143,7 @@ def test_another_compiler_judges_the_stored_texts_again(old: CommandLine) -> Non
     refused = old(*command)
     assert refused.status == 2
     assert "judged with other settings (tools.python" in refused.complaint
-    _, _, typed = refused.complaint.partition("which costs no token: ")
+    _, _, typed = refused.complaint.partition("judge them again with --rejudge: ")
     assert result(old, "run", old.shell(typed))["outcomes"] == ONE_OF_THREE
     assert {key: line["text"] for key, line in before.items()}.items() <= {
         key: line["text"] for key, line in samples(old, "run").items()

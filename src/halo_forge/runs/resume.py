@@ -209,7 +209,7 @@ class Resumption:
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
         raise JudgedDifferently(
-            f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
+            f"{what}; start over with --fresh, or keep its texts, and judge them again with --rejudge"
         )
 
     def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:

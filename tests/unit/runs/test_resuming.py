@@ -92,7 +92,7 @@ def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     )
     assert refusal(resumed, problem_set(replace(A, tests="y")), {"verifier": "gcc"}, kind=JudgedDifferently) == (
         'the run of r.run.json was judged with other settings (verifier: "auto" there, "gcc" now; tests of 1 problem, '
-        "such as 'a'); start over with --fresh, or judge its texts again with --rejudge, which costs no token"
+        "such as 'a'); start over with --fresh, or keep its texts, and judge them again with --rejudge"
     )
 
 
