@@ -191,7 +191,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     def _fits_training(self) -> Self:
         self.phase_settings()  # only to validate them
         if self.is_agent and self.references != References.NONE:
-            raise UserError("--references are single answers, and an agent learns episodes; give a --teacher instead")
+            raise UserError("--references are single answers, and an agent learns episodes; leave it out")
         if self.teacher is None and self.teacher_option:
             raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
         self.chosen_teacher()  # only to validate its options
