@@ -59,7 +59,7 @@ def stored_hashes(identity: JSONObject) -> Hashes:
 
 
 def prompt_hash(problem: Problem) -> str:
-    """The hash of a problem's id, prompt, language and sampling settings. It lacks the `name_hint` from its tests."""
+    """The hash of a problem's id, prompt, language and sampling settings, without `name_hint` or an agent's files."""
     prompt_only = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
     return replace(prompt_only, suffix=problem.suffix, stop=problem.stop, sampling=problem.sampling).hash
 
@@ -106,7 +106,7 @@ def load_time(identity: JSONObject) -> float | None:
 
 
 def tiers_of(sandbox: Mapping[str, Any]) -> list[str]:
-    """The kinds of sandbox ("tiers") that have judged samples of a run, read from its ``sandbox`` setting."""
+    """The kinds of sandbox ("tiers") that the sessions of a run have used, read from its ``sandbox`` setting."""
     return [sandbox["tier"], *sandbox.get("also", ())]
 
 

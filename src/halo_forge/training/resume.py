@@ -199,8 +199,8 @@ def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
-    The end time is that of the last sample or checkpoint, so call this before any write. Only JSON files count, because
-    the user may send the command's output to this directory.
+    The end time is that of the newest JSON file, such as a sample or checkpoint, so call this before any write. Other
+    files don't count, because the user may send the command's output to this directory.
     """
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
