@@ -12,7 +12,6 @@ import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
@@ -100,7 +99,7 @@ def _earlier_variants(problem: Problem, stored_format: int) -> Iterator[Problem]
             yield bare if stored_format == 2 else replace(bare, stop=problem.stop, sampling=problem.sampling)
 
 
-def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
+def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
     """Find the selection of problems that has the stored hash: as it is read now, or else with its former ids."""
     no_match = EarlierProblems(hashes=None, renamed={}, are_corrected=False)
     count = stored.get("count")

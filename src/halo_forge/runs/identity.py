@@ -9,10 +9,9 @@ depend on all of them. Limitation: a verdict can depend on more than the compile
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
 from itertools import takewhile
-from typing import Any
 
 from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.messages import as_object
@@ -105,12 +104,12 @@ def load_time(identity: JSONObject) -> float | None:
     return as_object(identity.get("model")).get(LOAD_TIME)
 
 
-def tiers_of(sandbox: Mapping[str, Any]) -> list[str]:
+def tiers_of(sandbox: JSONObject) -> list[str]:
     """The kinds of sandbox ("tiers") that the sessions of a run have used, read from its ``sandbox`` setting."""
     return [sandbox["tier"], *sandbox.get("also", ())]
 
 
-def with_tiers(sandbox: Mapping[str, Any], tiers: Iterable[str]) -> JSONObject:
+def with_tiers(sandbox: JSONObject, tiers: Iterable[str]) -> JSONObject:
     """A run's ``sandbox`` setting, with each of `tiers` other than its main tier listed under ``also``."""
     others = sorted({*tiers_of(sandbox), *tiers} - {sandbox["tier"]})
     return {**sandbox, **({"also": others} if others else {})}

@@ -7,7 +7,6 @@ treated as incomplete.
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -51,7 +50,7 @@ def is_complete(directory: Path) -> bool:
     """Whether `mark_complete` finished and every file still has its recorded size. Only `verify` compares hashes."""
     try:
         file_records = json.loads((directory / NAME).read_bytes())["files"]
-        return all(os.path.getsize(directory / name) == record["bytes"] for name, record in file_records.items())
+        return all((directory / name).stat().st_size == record["bytes"] for name, record in file_records.items())
     except _MISSING_OR_DAMAGED:
         return False
 

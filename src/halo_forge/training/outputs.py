@@ -17,7 +17,7 @@ from halo_forge.training.job import FIGURES
 from halo_forge.training.plan import SPLITS, CyclePaths, RunPaths
 
 _IS_FIGURES = document_with("examples", "steps", "sum_lr")
-_CYCLE_NAME = re.compile(r"cycle_(\d+)")
+_CYCLE_NAME = re.compile(r"cycle_\d+")
 
 
 def model_folders(base: Path) -> list[Path]:
