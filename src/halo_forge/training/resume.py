@@ -6,6 +6,7 @@ Limits: the base model and an agent's files are identified by their paths, so th
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -182,6 +183,7 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     is left out for earlier releases, which stored another value for the same options.
     """
     identity = {"revision": 1, "stop_after_code": False} | identity  # earlier releases stored neither
+    identity["base"] = os.path.realpath(identity["base"])
     rules = _without(identity["rules"], ("solved_samples",))  # it follows from the other settings
     identity["rules"] = {"references": References.NONE} | rules
     ignored = ("micro_batch", "steps") if identity["revision"] == 1 else ("micro_batch",)
@@ -197,8 +199,8 @@ def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
-    The end time is that of the last sample or checkpoint, so call this before any write. Only JSON files count, because
-    the user may send the command's output to this directory.
+    The end time is that of the newest JSON file, such as a sample or checkpoint, so call this before any write. Other
+    files don't count, because the user may send the command's output to this directory.
     """
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
