@@ -81,10 +81,7 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
     unsafe: bool = False
 
     # Don't declare a field of `VerdictSettings` again to validate it: pydantic would undo that in every subclass.
-    @field_validator("compile_flags", mode="before")
-    @classmethod
-    def _split_flags(cls, value: object) -> object:
-        return parse_flags(value)
+    _split_flags = field_validator("compile_flags", mode="before")(parse_flags)
 
     @model_validator(mode="after")
     def _check_sandbox_choice(self) -> Self:
