@@ -28,6 +28,7 @@ from pydantic import (
 )
 
 from halo_forge._compat.pickles import with_new_fields
+from halo_forge._util.tables import without_null
 from halo_forge.errors import UserError, did_you_mean, option_of, pip_install, quote
 from halo_forge.metrics import Metric
 from halo_forge.report.tracking.base import TRACKERS
@@ -133,6 +134,8 @@ def path_or_rows(value: Any) -> Any:
         return value
     if hasattr(value, "iterrows"):  # iterating over a data frame gives the names of its columns
         value = value.to_dict("records")
+    elif hasattr(value, "features"):  # a Hugging Face data set is an Arrow table, and is read like the file of one
+        value = map(without_null, value)
     if isinstance(value, Mapping) or not isinstance(value, Iterable):
         raise UserError(f"--prompts is a {type(value).__name__}; give a name, a file, or a list of dicts")
     return tuple(_json_row(number, row) for number, row in enumerate(value, 1))
@@ -151,8 +154,8 @@ def _json_row(number: int, row: object) -> Any:
 def _as_json_value(value: Any) -> object:
     if type(value).__name__ in ("NAType", "NaTType"):  # an empty cell of pandas
         return None
-    if hasattr(value, "tolist"):  # a numpy value
-        return value.tolist()
+    if hasattr(value, "tolist"):  # a numpy value, which is also how pandas holds a list from an Arrow table
+        return without_null(value.tolist())
     if isinstance(value, date):
         return value.isoformat()
     raise TypeError(f"it has a value of type {type(value).__name__}")

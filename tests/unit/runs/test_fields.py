@@ -10,6 +10,7 @@ from typing import Annotated, Any
 
 import numpy as np
 import pandas as pd
+import pyarrow as pa
 import pytest
 
 from halo_forge.errors import pip_install
@@ -36,6 +37,16 @@ def test_rows_become_json_without_their_empty_cells() -> None:
 def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
     rows = pd.Series([{"a": 1, "b": pd.NA, "c": np.float32("nan")}])
     assert fields.path_or_rows(rows) == ({"a": 1},)
+
+
+def test_a_data_set_loses_the_nulls_that_it_has_for_missing_keys() -> None:
+    class DataSet(list[dict[str, Any]]):
+        features = None  # as in a streamed one
+
+    rows = [{"cases": [{"stdin": None, "expected_output": "ok"}]}]
+    frame = pa.Table.from_pylist(rows).to_pandas()
+    assert fields.path_or_rows(DataSet(rows)) == fields.path_or_rows(frame) == ({"cases": [{"expected_output": "ok"}]},)
+    assert fields.path_or_rows(rows) == tuple(rows)  # here the user has written the null
 
 
 def test_request_fields_are_json_or_plain_words() -> None:
