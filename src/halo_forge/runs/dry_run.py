@@ -58,13 +58,14 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
     source = FromFile(spec, chosen, listener, cancel)
-    answered = set(count_samples(str(spec.samples_file), chosen.selection))
-    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=answered) as judging:
+    counts = count_samples(str(spec.samples_file), chosen.selection)
+    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=counts) as judging:
         check_outputs(spec, source.output, chosen)
         resumption = source.resumption({**source.settings(), **judging.identity()}, judging.problems)
         resumption.check()
-        problems = [problem for problem in judging.problems.problems if problem.id in answered]
-        run = source.plan(sum(problem.fault is None for problem in problems), starts_over=resumption.starts_over)
+        problems = [problem for problem in judging.problems.problems if problem.id in counts]
+        judgeable = {problem.id: counts[problem.id] for problem in problems if problem.fault is None}
+        run = source.plan(judgeable, starts_over=resumption.starts_over)
         return _add_judging_set_up(run, problems, spec, judging)
 
 

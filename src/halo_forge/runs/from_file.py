@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -102,17 +102,17 @@ class FromFile:
         change = f"samples_file: sample {index} of '{problem_id}' has changed"
         return Resumption(self.output, identity, self._spec, problems, (change,))
 
-    def plan(self, problems: int, *, starts_over: bool) -> RunPlan:
-        """The plan for judging the samples. `problems` is the number of answered problems that can be judged."""
+    def plan(self, counts: Mapping[str, int], *, starts_over: bool) -> RunPlan:
+        """The plan for judging the samples. `counts` has their number for each problem that can be judged."""
         with store_errors(self.output):
-            judged = 0 if starts_over else self.scope.count(peek(self._files).judged)
+            judged = 0 if starts_over else Scope(counts).count(peek(self._files).judged)
         return RunPlan(
             title=f"{self._name} on {self._problems.name}",
             output=str(self.output),
             engine=EnginePlan("none"),
-            problems=problems,
-            samples=self.total,
-            generated=self.total,
+            problems=len(counts),
+            samples=sum(counts.values()),
+            generated=sum(counts.values()),
             judged=judged,
             prompt_tokens=0,
             completion_tokens=0,

@@ -180,6 +180,10 @@ def test_the_plan_warns_of_problems_that_cannot_be_judged(monkeypatch: pytest.Mo
     assert (planned.runs[0].problems, planned.precision) == (1, ())
     assert planned.runs[0].warnings == ("problems that cannot be judged, and are left out: 1 of 2 ('b': broken)",)
 
+    run(samples_file="s.jsonl")
+    (finished,) = plan(samples_file="s.jsonl").runs
+    assert (finished.samples, finished.generated, finished.judged) == (1, 1, 1)
+
 
 def test_a_count_tells_a_grown_file_from_a_changed_one() -> None:
     problems = load_problems("p.jsonl")
