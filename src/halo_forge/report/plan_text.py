@@ -177,6 +177,6 @@ def _interval(precision: Precision) -> str:
 
 def _difference(precision: Precision) -> str:
     if precision.smallest_difference is None:
-        return f"nothing: a comparison of two models needs more than {pluralise(precision.problems, 'problem')}"
+        return "nothing: a comparison of two models needs more independent problems"
     points = 100 * precision.smallest_difference
     return f"a difference of about {points:.{1 if points < 3 else 0}f} pts or more between two models"

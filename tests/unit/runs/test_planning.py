@@ -171,6 +171,8 @@ def test_a_group_is_one_observation_and_greedy_samples_are_one_sample() -> None:
     one_group = workload(*problems[:3])
     shown = repr(DryRun((plan_of(one_group),), (one_group.precision("set"),)))
     assert "none, with fewer than 2 independent problems" in shown
+    compared = DryRun((plan_of(one_group),) * 2, (one_group.precision("set"),))
+    assert "needs more independent problems" in repr(compared)  # a larger group would not help
 
 
 @pytest.mark.usefixtures("folder")
