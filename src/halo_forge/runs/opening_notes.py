@@ -67,9 +67,8 @@ def kept_revision_note(revision: int) -> Note:
 
 def nothing_generated_note(store: RunStore, samples: int) -> Note:
     """Says that all samples come from the stored run, so that nobody takes its score for a new measurement."""
-    first = next(iter(store.read_judged()), None) or next(iter(store.waiting()), None)
-    started = None if first is None else first.times.generated_at
-    date = datetime.fromtimestamp(store.files.run.stat().st_mtime if started is None else started)
+    first = next(iter(store.read_judged()), None) or next(iter(store.waiting()))
+    date = datetime.fromtimestamp(first.times.generated_at or store.files.run.stat().st_mtime)
     stored = f"the stored run of {date:%Y-%m-%d %H:%M} has {pluralise(samples, 'sample')} already"
     return Note(f"nothing is generated: {stored}; to ask the model again, add --fresh")
 
