@@ -40,7 +40,7 @@ def _model_of_run(samples: Path) -> str | None:
     if not samples.name.endswith(_SAMPLES_SUFFIX):
         return None
     for suffix in (".json", "", ".run.json"):  # a result such as v1.5 has no .json
-        sibling = samples.with_name(samples.name.removesuffix(_SAMPLES_SUFFIX) + suffix)
+        sibling = Path(str(samples).removesuffix(_SAMPLES_SUFFIX) + suffix)
         with contextlib.suppress(OSError, ValueError):
             match read_document(sibling):
                 case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:

@@ -166,6 +166,11 @@ def test_the_samples_of_a_run_keep_the_name_of_its_model(kept: str) -> None:
     assert run(samples_file="r.samples.jsonl", output="again.json")[0].model == "mine"
 
 
+def test_a_file_of_samples_may_have_nothing_before_its_extension() -> None:
+    write_lines(".samples.jsonl", SAMPLES[:1])
+    assert run(samples_file=".samples.jsonl")[0].model == ".samples.jsonl"
+
+
 def test_predictions_for_projects_keep_the_name_of_their_model() -> None:
     write_lines("p.jsonl", [project("a"), project("b")])
     write_lines("s.jsonl", [{"instance_id": "a", "model_patch": "", "model_name_or_path": "agent"}])
