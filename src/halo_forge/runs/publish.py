@@ -24,11 +24,11 @@ from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
 from halo_forge.runs.outputs import Outputs, result_name, write_file
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store import RunFiles, RunStore
+from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
-from halo_forge.types import JSONObject, Outcome
+from halo_forge.types import JSONObject
 from halo_forge.types.events import Finished, Listener, Note, waiting
 
 if TYPE_CHECKING:
@@ -85,9 +85,9 @@ def deliver(
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {advice}"))
     if result.total_unscored:
-        stored = read_tries(store.files, result.feedback, result.max_tries, store.read_judged())
-        verdicts = (judged.verdict for _, judged in stored)
-        errors = (verdict.detail for verdict in verdicts if verdict.outcome is Outcome.JUDGE_ERROR)
+        scope = Scope({problem.id for problem in problems.problems}, result.setting("samples"))
+        stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))
+        errors = (judged.verdict.detail for _, judged in stored if judged.verdict.score is None)
         reasons = Counter(detail.partition("\n")[0] for detail in errors).most_common()
         for reason, count in reasons[:_MAX_REASONS]:
             listener(Note(f"not judged, {count}: {reason}"))

@@ -17,7 +17,7 @@ from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.types import Outcome
 from halo_forge.types.events import ignore
 from support.instances import Shapes, prediction
-from support.running import Events, read_json, run, write_lines
+from support.running import UNJUDGEABLE, WRONG, Events, problem, read_json, run, write_lines
 from support.storing import sample, verdict
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -42,6 +42,16 @@ def test_the_most_common_reasons_for_missing_verdicts_are_shown() -> None:
         "11 samples could not be judged; fix the cause, or ask halo-forge doctor; try again",
     ]
     assert delivered.run == read_json("r.json")["run"]
+
+
+def test_no_reason_is_shown_for_a_later_try_that_the_result_does_not_count() -> None:
+    write_lines("p.jsonl", [problem("a", **UNJUDGEABLE), problem("b")])
+    answers = [{"problem_id": name, "try": 1, "text": WRONG} for name in "ab"]
+    write_lines("m.jsonl", [*answers, {"problem_id": "b", "try": 2, "text": "", "finish_reason": "error"}])
+    for limit, unscored in ((2, 2), (1, 1)):
+        result, events = run(samples=1, tries=2, limit=limit)
+        reasons = [note for note in events.notes if note.startswith("not judged, 1: ")]
+        assert (result.total_unscored, len(reasons)) == (unscored, unscored)
 
 
 def test_a_run_on_swe_bench_also_gets_the_official_files() -> None:
