@@ -77,10 +77,8 @@ class Cycles:
     merged: KeepMerged = KeepMerged.ALL
     references: Callable[[], Sequence[TrainingCandidate]] = tuple
 
-    def run(self, number: int) -> None:
-        """Run the unfinished steps of cycle `number`. The earlier cycles have to be complete."""
-        if not self._is_from_teacher(number):  # `run` has asked the teacher already
-            self.draw(number)
+    def train(self, number: int) -> None:
+        """Select samples and train the model of cycle `number`, unless that is done. Call `draw` first."""
         cycle_paths = self.paths.cycle(number)
         if done_marker.is_complete(cycle_paths.root):
             done_marker.verify(cycle_paths.root)
@@ -210,9 +208,8 @@ class Cycles:
     def candidates(self, number: int, up_to: int | None = None) -> list[TrainingCandidate]:
         """The samples that cycle `number` may keep: those of all cycles up to this one, or `up_to` an earlier one."""
         cycles = range(1, (number if up_to is None else up_to) + 1)
-        of_base = {cycle: self._is_of_base(cycle, trained_in=number) for cycle in cycles}
         return [
-            TrainingCandidate(judged.sample, judged.verdict, cycle, of_base[cycle], history)
+            TrainingCandidate(judged.sample, judged.verdict, cycle, self._is_of_base(cycle, trained_in=number), history)
             for cycle in cycles
             for history, judged in with_histories(
                 all_tries(self.paths.cycle(cycle).samples, self.plan.settings.max_tries)
@@ -315,8 +312,8 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
     plan, paths, progress = cycles.plan, cycles.paths, cycles.trainer.progress
     # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
     # call has to be noticed before the teacher is paid.
-    calls_tools = cycles.runner.as_gguf is not None
-    if plan.teacher is not None and not calls_tools:
+    is_teacher_first = plan.teacher is not None and cycles.runner.as_gguf is None
+    if is_teacher_first:
         cycles.draw(1)
     if plan.test:
         progress.phase("baseline: the test problems")
@@ -324,11 +321,11 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
     if plan.dev and not plan.is_of_earlier_release:
         progress.phase("baseline: the dev problems")
         _evaluate(cycles, plan.base, "dev", paths.base_dev)
-    if plan.teacher is not None and calls_tools:
-        cycles.draw(1)
 
     for number in range(1, plan.cycles + 1):
-        cycles.run(number)
+        if number > 1 or not is_teacher_first:
+            cycles.draw(number)
+        cycles.train(number)
         if plan.dev:
             progress.phase(f"cycle {number} of {plan.cycles}: the dev problems")
             _evaluate(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
