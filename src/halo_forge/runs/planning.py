@@ -33,7 +33,7 @@ from halo_forge.types.usage import Usage
 from halo_forge.verifiers import feedback
 
 BYTES_PER_TOKEN = 3  # typical for code; prose has more
-_TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
+TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
 _SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
 _ANSWER_MARGIN = 1.5  # an answer may be longer than the reference, and may explain itself
 _DISK_PER_SAMPLE, _DISK_PER_TOKEN = 2_000, 10  # bytes on disk: for a verdict, and for a token's text and id
@@ -103,10 +103,10 @@ class Workload:
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
-            return _TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
+            return TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
         tokens = sum(estimated_tokens(message["content"]) for message in chat_messages(problem, self.sampling))
         if problem.prompt_tokens is None:
-            return _TEMPLATE_TOKENS + tokens
+            return TEMPLATE_TOKENS + tokens
         return problem.prompt_tokens + tokens - estimated_tokens(problem.prompt)  # estimate only what the run adds
 
     def _later_tries_not_needed(self, files: RunFiles, scope: Scope) -> Iterator[_Try]:

@@ -25,7 +25,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
-from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload, engine_request
+from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
@@ -35,7 +35,7 @@ from halo_forge.training.done_marker import is_complete
 from halo_forge.training.enums import KeepMerged
 from halo_forge.training.examples import context_length, load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
-from halo_forge.training.gguf_export import Exporter
+from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import FOR_OTHER_LANGUAGE, Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
@@ -54,7 +54,6 @@ from halo_forge.verifiers import feedback
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
 _TEACHER_PHASE = "cycle 1: the teacher's samples"
-_TEMPLATE_TOKENS = 30  # what a typical chat template adds to a prompt
 _USED_SHARES = (0.2, 0.8)  # of the token limit, and of the samples that selection may keep, in a short and a long run
 
 
@@ -174,10 +173,9 @@ def _plan_student(
     check_engines(plan)
     if (download := missing_download(source)) is not None:
         return None, EnginePlan(settings.engine), [download]
-    path = local_path(source)
-    if path is not None and path.is_file():  # a GGUF file, which is unpacked only when the run starts
-        return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
-    base = path or fetch(str(source.hub_id))
+    if (file := gguf_file(source)) is not None:  # it is unpacked only when the run starts
+        return None, EnginePlan(settings.engine, context=gguf.read_header(file).context_length), []
+    base = local_path(source) or fetch(str(source.hub_id))
     tokenizer = partial(load_tokenizer, base, student_sampling(plan))
     return base, _checked_student(replace(plan, base=base), problems, tokenizer), []
 
@@ -275,7 +273,7 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> 
         return ()
     sampling = student_sampling(plan)
     runs = [run for run in planned.runs if run.title != _TEACHER_PHASE and run.completion_tokens]
-    prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + _TEMPLATE_TOKENS
+    prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + TEMPLATE_TOKENS
     trainings = plan.cycles + (plan.control is not None)
 
     # The trial has loaded, checked and saved a model. A phase of sampling does about half of that.
