@@ -144,9 +144,9 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
         return ()
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
-    is_greedy = plan.tested.temperature == 0 or why_not_greedy(plan, paths) is None
+    is_greedy = why_not_greedy(plan, paths) is None
     samples = (1 if is_greedy else plan.tested.samples) * (len(test) // concepts)
-    return (Precision(plan.prompts, len(test), half_width(groups), smallest_difference(concepts, samples)),)
+    return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
 
 def _plan_engine(
