@@ -88,18 +88,21 @@ class Setup:
 
 
 def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: EnginePlan = _UNKNOWN_ENGINE) -> DryRun:
-    """The plan of all sampling phases. With ``--fresh``, samples that are already stored are ignored."""
+    """The plan of all sampling phases. Stored samples are ignored with ``--fresh``, or if their model is untrained."""
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     agent = solver_of(plan).agent
     if fresh and plan.greedy_test is None and not agent:  # the stored run does not show whether this model thinks
         plan = replace(plan, greedy_test=True)
+    cycles = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
         judgeable = [problem for problem in problems if problem.fault is None]
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
-        run = workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
-        if not fresh and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
+        trainings = {"dev": [CyclePaths(output.parent)], "final": cycles, "sham": [*cycles, paths.sham]}
+        is_kept = not fresh and all(is_complete(training.root) for training in trainings.get(output.stem, ()))
+        run = workload.plan(title, output, engine, peek(RunFiles.of(output)) if is_kept else StoredProgress())
+        if is_kept and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
         return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
@@ -111,8 +114,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         yield phase("baseline", paths.baseline, parts.test, student, **test_settings)
         if not plan.is_of_earlier_release:
             yield phase("baseline: dev", paths.base_dev, parts.dev, student, **test_settings | {"tries": None})
-        for number in range(1, plan.cycles + 1):
-            cycle = paths.cycle(number)
+        for number, cycle in enumerate(cycles, start=1):
             if number == 1 and plan.teacher is not None:
                 teacher_settings = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
                 yield phase(_TEACHER_PHASE, cycle.samples, parts.train, teacher, **teacher_settings)
