@@ -69,7 +69,7 @@ def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidat
 
 def test_a_teacher_that_was_cut_off_is_advised_its_own_limit() -> None:
     said = advice(drawn(3, ACCEPTED, FinishReason.LENGTH), SelectionRules(), replace(PLAN, teacher=Teacher("big")))
-    assert said.endswith("a higher --teacher-option max-tokens")
+    assert said.endswith("a higher --teacher-option max-tokens (or max_tokens, if a problem has its own)")
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_an_agent_is_advised_the_limits_that_ended_its_episodes(ending: Ending, 
     episode = Episode(AgentFormat.TEXT, "", "", (Step("", is_cut=is_cut),), ending)
     failed = [replace(one, sample=replace(one.sample, episode=episode)) for one in drawn(3, Outcome.NO_CODE)]
     said = advice(failed, SelectionRules(), replace(PLAN, settings=RaftSettings(agent=True).phase_settings()))
-    assert said.endswith("a higher --max-steps or --max-tokens") == is_advised
+    assert ("a higher --max-steps or --max-tokens" in said) == is_advised
 
 
 @pytest.mark.parametrize("finish", [FinishReason.UNKNOWN, FinishReason.FILTERED])

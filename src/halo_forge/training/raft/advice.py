@@ -36,7 +36,7 @@ def why_nothing_was_kept(
     if (cut_count and Dropped.CUT_OFF in dropped) or 2 * cut_count > len(candidates):
         tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
         limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
-        return f"{message}; start over (--fresh) with a higher {limit}"
+        return f"{message}; start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
     if Dropped.NOT_GOOD_ENOUGH in dropped:
         teacher = "a --teacher" if plan.teacher is None else "another --teacher"
         return f"{message}; start over (--fresh) with easier problems, {teacher}, or more --train-samples"
