@@ -8,9 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
 from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.training import done_marker
 from halo_forge.training import plan as plans
 from halo_forge.training.job import Speeds
 from halo_forge.training.plan import RunPaths
@@ -20,6 +23,8 @@ from halo_forge.training.spec import FullSpec
 from halo_forge.training.trial import Trial
 from halo_forge.types.events import ignore
 from support.comparing import write_result
+from support.running import Events
+from unit.training.test_agent import instance
 
 
 def set_up(root: Path, **options: Any) -> Setup:
@@ -42,6 +47,38 @@ def test_a_group_is_one_observation(tmp_path: Path) -> None:
     assert (precision.half_width, precision.smallest_difference) == (half_width(3), None)
 
 
+def test_a_concept_is_one_observation(tmp_path: Path) -> None:
+    setup = set_up(tmp_path)
+    concepts = tuple(str(number % 3) for number in range(len(setup.parts.test)))
+    (precision,) = preview(replace(setup, plan=replace(setup.plan, concepts=concepts))).precision
+    assert precision.half_width == half_width(3)
+
+
+def test_problems_with_their_own_temperature_are_not_planned_as_greedy(tmp_path: Path) -> None:
+    setup = set_up(tmp_path, temperature=0)
+    (precision,) = preview(replace(setup, plan=replace(setup.plan, has_own_temperatures=True))).precision
+    assert precision.smallest_difference == smallest_difference(precision.problems, 8)
+
+
+@pytest.mark.parametrize(
+    ("deleted", "left"),
+    [
+        ("cycle_1", ["final", "sham", "final: greedy", "sham: greedy"]),
+        ("sham", ["sham", "sham: greedy"]),
+        (None, []),
+    ],
+)
+def test_the_tests_of_a_deleted_model_are_planned_again(tmp_path: Path, deleted: str | None, left: list[str]) -> None:
+    setup = set_up(tmp_path, control="sham")
+    for run in preview(setup).runs:
+        Path(run.output).parent.mkdir(exist_ok=True)
+        Path(run.output).write_text(json.dumps({"missing": 0, "unscored": 0}))
+    for name in {"cycle_1", "sham"} - {deleted}:
+        (tmp_path / name).mkdir(exist_ok=True)
+        (tmp_path / name / done_marker.NAME).write_text('{"files": {}}')
+    assert [run.title for run in preview(setup).runs if run.completion_tokens] == left
+
+
 def test_a_set_in_another_language_is_planned_without_the_system_prompt(tmp_path: Path) -> None:
     def prompt_tokens(**options: Any) -> int | None:
         setup, other = set_up(tmp_path, **options), plans.TestSet("other", "key", (), (), same_language=False)
@@ -49,6 +86,16 @@ def test_a_set_in_another_language_is_planned_without_the_system_prompt(tmp_path
         return preview(setup).runs[-1].prompt_tokens
 
     assert prompt_tokens(system_prompt="You write Rust.") == prompt_tokens()
+
+
+@pytest.mark.parametrize(("agent", "warnings"), [(None, 1), (False, 0), (True, 0)])
+def test_another_set_that_needs_an_agent_is_not_silently_tested_without(
+    tmp_path: Path, agent: bool | None, warnings: int
+) -> None:
+    spec, events = FullSpec(model="m", agent=agent), Events()
+    other = replace(load_problems("demo"), problems=(instance("a", "o/a"),))
+    execute._with_defaults(spec, replace(execute._choose_problems(spec, ignore), others={"swe": other}), None, events)
+    assert sum("--also-test swe" in str(event) for event in events) == warnings
 
 
 def test_the_advice_about_a_teacher_names_its_option(tmp_path: Path) -> None:

@@ -225,6 +225,9 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
 def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | None, listener: Listener) -> _Spec:
     """Fill in the agent, the demo's sizes and the prompt revision, unless the user or a stored run chose them."""
     spec = with_default_agent(spec, problems.parts, stored)
+    for name, other in problems.others.items():
+        if spec.agent is None and not spec.is_agent and any(problem.needs_agent for problem in other.problems):
+            listener(Note(f"warning: --also-test {name} needs an agent, and gets single answers in this run"))
     defaults: JSONObject = {}
     if spec.is_agent:
         reject_leaked_answers(problems.parts, (other.problems for other in problems.others.values()))
