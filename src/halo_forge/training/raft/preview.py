@@ -25,7 +25,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
-from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload, engine_request
+from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
@@ -35,7 +35,7 @@ from halo_forge.training.done_marker import is_complete
 from halo_forge.training.enums import KeepMerged
 from halo_forge.training.examples import context_length, load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
-from halo_forge.training.gguf_export import Exporter
+from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import FOR_OTHER_LANGUAGE, Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
@@ -54,7 +54,6 @@ from halo_forge.verifiers import feedback
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
 _TEACHER_PHASE = "cycle 1: the teacher's samples"
-_TEMPLATE_TOKENS = 30  # what a typical chat template adds to a prompt
 _USED_SHARES = (0.2, 0.8)  # of the token limit, and of the samples that selection may keep, in a short and a long run
 
 
@@ -89,18 +88,21 @@ class Setup:
 
 
 def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: EnginePlan = _UNKNOWN_ENGINE) -> DryRun:
-    """The plan of all sampling phases. With ``--fresh``, samples that are already stored are ignored."""
+    """The plan of all sampling phases. Stored samples are ignored with ``--fresh``, or if their model is untrained."""
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     agent = solver_of(plan).agent
     if fresh and plan.greedy_test is None and not agent:  # the stored run does not show whether this model thinks
         plan = replace(plan, greedy_test=True)
+    cycles = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
         judgeable = [problem for problem in problems if problem.fault is None]
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
-        run = workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
-        if not fresh and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
+        trainings = {"dev": [CyclePaths(output.parent)], "final": cycles, "sham": [*cycles, paths.sham]}
+        is_kept = not fresh and all(is_complete(training.root) for training in trainings.get(output.stem, ()))
+        run = workload.plan(title, output, engine, peek(RunFiles.of(output)) if is_kept else StoredProgress())
+        if is_kept and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
         return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
@@ -112,8 +114,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         yield phase("baseline", paths.baseline, parts.test, student, **test_settings)
         if not plan.is_of_earlier_release:
             yield phase("baseline: dev", paths.base_dev, parts.dev, student, **test_settings | {"tries": None})
-        for number in range(1, plan.cycles + 1):
-            cycle = paths.cycle(number)
+        for number, cycle in enumerate(cycles, start=1):
             if number == 1 and plan.teacher is not None:
                 teacher_settings = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
                 yield phase(_TEACHER_PHASE, cycle.samples, parts.train, teacher, **teacher_settings)
@@ -145,9 +146,9 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
         return ()
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
-    is_greedy = plan.tested.temperature == 0 or why_not_greedy(plan, paths) is None
+    is_greedy = why_not_greedy(plan, paths) is None
     samples = (1 if is_greedy else plan.tested.samples) * (len(test) // concepts)
-    return (Precision(plan.prompts, len(test), half_width(groups), smallest_difference(concepts, samples)),)
+    return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
 
 def _plan_engine(
@@ -174,10 +175,9 @@ def _plan_student(
     check_engines(plan)
     if (download := missing_download(source)) is not None:
         return None, EnginePlan(settings.engine), [download]
-    path = local_path(source)
-    if path is not None and path.is_file():  # a GGUF file, which is unpacked only when the run starts
-        return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
-    base = path or fetch(str(source.hub_id))
+    if (file := gguf_file(source)) is not None:  # it is unpacked only when the run starts
+        return None, EnginePlan(settings.engine, context=gguf.read_header(file).context_length), []
+    base = local_path(source) or fetch(str(source.hub_id))
     tokenizer = partial(load_tokenizer, base, student_sampling(plan))
     return base, _checked_student(replace(plan, base=base), problems, tokenizer), []
 
@@ -275,7 +275,7 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> 
         return ()
     sampling = student_sampling(plan)
     runs = [run for run in planned.runs if run.title != _TEACHER_PHASE and run.completion_tokens]
-    prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + _TEMPLATE_TOKENS
+    prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + TEMPLATE_TOKENS
     trainings = plan.cycles + (plan.control is not None)
 
     # The trial has loaded, checked and saved a model. A phase of sampling does about half of that.
