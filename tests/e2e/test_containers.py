@@ -161,7 +161,7 @@ def test_a_run_moves_between_the_sandboxes_and_results_are_compared(halo: Comman
     assert (sandbox["tier"], sandbox["also"]) == ("confined", ["strict"])
     compared = halo("benchmark", "compare", "a.json", "b.json")
     assert compared.status == 0, compared.err
-    assert "strict in a.json, confined in b.json" in compared.out + compared.err
+    assert "strict in a.json, strict and confined in b.json" in " ".join((compared.out + compared.err).split())
 
 
 @pytest.mark.parametrize("options", [("--sandbox", "docker"), ("--sandbox", "strict", "--unsafe")])

@@ -177,8 +177,8 @@ def test_a_foreign_file_survives_at_every_path(
     assert not {data for data in work if b'"result"' not in data} - set(contents(halo.directory).values())
 
     for path in sorted(written):
-        if any(part.startswith(("tmp.trial-", ".export-")) for part in path.parts):  # a new random name each time
-            continue
+        if path.match(".*-*.tmp") or any(part.startswith(("tmp.trial-", ".export-")) for part in path.parts):
+            continue  # a new random name each time
         shutil.rmtree(halo.directory)
         shutil.copytree(clean, halo.directory, symlinks=True)
         path.parent.mkdir(parents=True, exist_ok=True)

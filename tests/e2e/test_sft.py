@@ -218,7 +218,7 @@ def test_from_python(ready: CommandLine, monkeypatch: pytest.MonkeyPatch) -> Non
         ("sft train", 'model = "m"\ndata = "d"\nrank = 4', "--rank 0", "--rank 0"),
         ("sft train", "cycles = 2", "", "c.toml: there is no setting 'cycles'"),
         ("raft train", "continue = true\nprompts = 'demo'", "", "--model is missing"),
-        ("benchmark full", 'model = "m"\ndev-share = 0.8', "", "leave nothing to train on"),
+        ("benchmark full", 'model = "m"\nprompts = "composed"\ndev-share = 0.8', "", "leave nothing to train on"),
     ],
 )
 def test_settings_come_from_a_file(halo: CommandLine, command: str, settings: str, typed: str, says: str) -> None:

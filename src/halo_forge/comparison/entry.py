@@ -236,7 +236,7 @@ def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
     is_path = os.path.dirname(baseline) or os.path.isfile(baseline)  # old/x.json and ./x.json are not new/x.json
     file_name = None if is_path else stem(baseline)
     for key, candidates in ((os.path.realpath(baseline), paths), (baseline, names), (file_name, stems)):
-        if candidates.count(key) == 1:
+        if key is not None and candidates.count(key) == 1:
             return names[candidates.index(key)]
     raise _no_such_baseline(baseline, names)
 

@@ -33,6 +33,7 @@ from halo_forge.models.base import (
 from halo_forge.models.defaults import describe_sampling, with_model_sampling
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.function import FUNCTION_OWNED_SETTINGS, FunctionEngine, ModelFunction
+from halo_forge.models.messages import as_object
 from halo_forge.models.preview import engine_plan, missing_download, users_files
 from halo_forge.models.prompt_style import prompt_choice, with_name_warning
 from halo_forge.models.registry import (
@@ -167,7 +168,7 @@ class FromModel:
             if step_limit.raises_limit(stored, spec):
                 step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_flags()})
                 stored = step_limit.with_limit(stored, spec.max_steps)
-            chosen_template = identity.as_object(stored.get("sampling")).get("fim_template")
+            chosen_template = as_object(stored.get("sampling")).get("fim_template")
             if chosen_template is not None:  # a detected template is known only after opening the model, so reuse it
                 sampling.setdefault("fim_template", chosen_template)
             stored_sampling = identity.generation_settings({"sampling": stored.get("sampling")})
@@ -262,7 +263,7 @@ class FromModel:
         if fallback_request is None or fallback_request.source.engine in GGUF_ENGINES:
             return
         stored = started_run(RunFiles.of(self.output))
-        if identity.as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
+        if as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
             self._change_engine(fallback_request, "the stored run has it")
 
     def _change_engine(self, request: EngineRequest, why: str) -> None:
