@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
 
@@ -40,7 +40,7 @@ from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, r
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
 
-class RunStore:
+class RunStore(AbstractContextManager["RunStore"]):
     """A run on disk. Create it with `open` and use it as a context manager.
 
     A sample of the run is *judged*, *waiting* (generated but not judged) or missing. The caller knows which samples the
@@ -319,9 +319,6 @@ class RunStore:
         """Sync everything to the disk and release the run. May be called twice."""
         with self._mutex, self._locks, closing(self._generated), closing(self._samples):
             self._closed = True
-
-    def __enter__(self) -> RunStore:
-        return self
 
     def __exit__(self, *error: object) -> None:
         self.close()
