@@ -23,7 +23,7 @@ from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
 from halo_forge import _compat
 from halo_forge.answers.protocols.base import HarnessProtocol
-from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request
+from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request, without_none
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -146,7 +146,7 @@ class SamplingSettings:
 
     def of(self, prompt: Prompt | Problem) -> SamplingSettings:
         """The settings for a prompt or a problem, whose own settings override the run's."""
-        overrides = {name: value for name, value in asdict(prompt.sampling).items() if value is not None}
+        overrides = without_none(**asdict(prompt.sampling))
         return replace(self, **overrides) if overrides else self
 
     def identity(self, **solver_settings: JSONObject) -> JSONObject:

@@ -38,6 +38,11 @@ def as_objects(value: object) -> list[JSONObject]:
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
+def without_none(**fields: object) -> JSONObject:
+    """A JSON object of the fields that are not ``None``."""
+    return {name: value for name, value in fields.items() if value is not None}
+
+
 @dataclass(frozen=True, slots=True)
 class Tool:
     """A function that the model may call. `parameters` is the JSON schema of its arguments."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from halo_forge.models.messages import Message, Prompt, ToolCall, as_object
+from halo_forge.models.messages import Message, Prompt, ToolCall, as_object, without_none
 from halo_forge.types import JSONObject
 
 BLOCKS_KEY = "content_blocks"  # the key under which `Message.echo` keeps a reply's blocks
@@ -81,7 +81,7 @@ class MessageReader:
     def _add_message(self, message: JSONObject) -> None:
         self.model = message.get("model") or self.model
         self.stop_reason = message.get("stop_reason") or self.stop_reason
-        self._usage |= {name: count for name, count in as_object(message.get("usage")).items() if count is not None}
+        self._usage |= without_none(**as_object(message.get("usage")))
         if isinstance(content := message.get("content"), list):
             self._blocks |= {str(index): dict(as_object(block)) for index, block in enumerate(content)}
 

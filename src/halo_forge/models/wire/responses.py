@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from halo_forge.models.messages import Message, Prompt, ToolCall
+from halo_forge.models.messages import Message, Prompt, ToolCall, without_none
 from halo_forge.types import JSONObject
 
 ITEMS_KEY = "output_items"  # the key under which `Message.echo` keeps a reply's items
@@ -23,7 +23,7 @@ def request_fields(prompt: Prompt) -> JSONObject:
 
 def echo_of(output: Sequence[JSONObject]) -> JSONObject:
     """The `Message.echo` for a response: the items to send back in later requests."""
-    items = [{name: value for name, value in item.items() if value is not None} for item in output]
+    items = [without_none(**item) for item in output]
     if any(map(_is_reasoning_reference, items)):
         # The server has not stored that reasoning, so it would refuse its id and the ids of the items that follow it.
         usable_items = (item for item in items if not _is_reasoning_reference(item))

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 
 from halo_forge.comparison import Row
+from halo_forge.models.messages import without_none
 from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS, SIDE_STEP_TITLES, episode_warnings
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
@@ -100,7 +101,7 @@ def outline_fields(outline: EpisodeOutline) -> JSONObject:
         "facts": [fact for fact, is_true in outline.facts.items() if is_true] or None,
         "lastCommand": outline.last_command if outline.ending is None else None,
     }
-    return {name: value for name, value in fields.items() if value is not None}
+    return without_none(**fields)
 
 
 def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject | None:
@@ -136,7 +137,7 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
         "tokensIn": step.prompt_tokens,
         "tokensOut": step.n_tokens,
         "isCut": step.is_cut,
-        **{name: value for name, value in optional.items() if value is not None},
+        **without_none(**optional),
     }
 
 

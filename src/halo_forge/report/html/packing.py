@@ -25,6 +25,7 @@ from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import CUT, truncate
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import pluralise
+from halo_forge.models.messages import without_none
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS
 from halo_forge.report.chart_data import results_by_model
@@ -216,7 +217,7 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "episode": episode_fields(sample, answer.outline),
         "later": [_answer(later) for later in answer.later] or None,
     }
-    return {name: value for name, value in fields.items() if value is not None}
+    return without_none(**fields)
 
 
 def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], max_bytes: int) -> Packed:
