@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from itertools import dropwhile, takewhile
 
 from halo_forge.data.from_repo.commits.runners import RUNNERS, Runner, in_directory
+from halo_forge.models.messages import as_object
 from halo_forge.tasks.dependencies.installed.base import paths_named
 from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
@@ -110,8 +111,7 @@ class NpmPackage:
         return all(posixpath.normpath(posixpath.join(self.directory, entry)) in tree.files for entry in entries)
 
     def _section(self, key: str) -> JSONObject:
-        table = self.manifest.get(key)
-        return table if isinstance(table, dict) else {}
+        return as_object(self.manifest.get(key))
 
 
 def packages_in(tree: Tree) -> dict[str, NpmPackage]:
