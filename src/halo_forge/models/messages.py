@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -26,6 +27,14 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 def encodable(value: Any) -> Any:
     """A JSON value without lone surrogates, which no request or shell accepts. NaN and infinity become strings."""
     return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)), parse_constant=str)
+
+
+def parse_if_json(value: object) -> object:
+    """Parse a JSON string. OpenAI's API encodes a call's arguments that way, and many data sets their lists."""
+    if isinstance(value, str):
+        with suppress(ValueError, RecursionError):
+            return json.loads(value)
+    return value
 
 
 def as_object(value: object) -> JSONObject:

@@ -32,6 +32,7 @@ from halo_forge.errors import (
 )
 from halo_forge.models.base import is_hub_id
 from halo_forge.models.chat_template import QUESTION
+from halo_forge.models.messages import parse_if_json
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fields import Characters, StrictRecord, Text, checked
@@ -59,7 +60,6 @@ from halo_forge.training.sft_rows import (
     continued,
     has_answers,
     is_blank,
-    parse_if_json,
 )
 from halo_forge.types import JSONObject, PromptStyle
 

@@ -5,7 +5,6 @@ Only names and shapes change here. `halo_forge.training.sft_data` validates the 
 
 from __future__ import annotations
 
-import contextlib
 import json
 import math
 import re
@@ -13,7 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from halo_forge.errors import UserError
-from halo_forge.models.messages import as_objects
+from halo_forge.models.messages import as_objects, parse_if_json
 from halo_forge.types import JSONObject
 
 _CONVERSATIONS = ("messages", "conversations", "conversation")
@@ -196,14 +195,6 @@ def chatml_messages(text: str) -> list[JSONObject]:
     if not _SPECIAL_TOKENS.fullmatch(_CHATML_TURN.sub("", text)):
         return []
     return [_message({"role": role, "content": content}) for role, content in _CHATML_TURN.findall(text)]
-
-
-def parse_if_json(value: object) -> object:
-    """Parse a JSON string. OpenAI's API encodes a call's arguments that way, and many data sets their tools."""
-    if isinstance(value, str):
-        with contextlib.suppress(ValueError, RecursionError):
-            return json.loads(value)
-    return value
 
 
 def _with_only_instance(data: JSONObject) -> JSONObject:
