@@ -7,6 +7,7 @@ solution's reach.
 from __future__ import annotations
 
 import marshal
+from collections.abc import Sequence
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
@@ -21,7 +22,9 @@ class Packages(MetaPathFinder, Loader):
         """Load the output of `verifiers.python.shipped.pytest_packages`: paths and bytecode by module name."""
         self._modules: dict[str, tuple[str, bytes]] = marshal.loads(data)
 
-    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
         if name not in self._modules:
             return None
         file = self._modules[name][0]

@@ -25,7 +25,7 @@ from typing import Any
 from .exceptions import MAX_DETAIL_CHARS
 from .outline import outline
 from .peer import OtherSideGone
-from .repository_peers import Answerer, ProjectTester
+from .repository_peers import Answerer, ProjectCopies, ProjectTester
 from .source import UNPARSABLE
 from .splicing import NoFunction, splice
 
@@ -61,9 +61,11 @@ def main(argv: list[str]) -> None:
 
         write(status=run_pytest(payload["paths"], Survey(write, payload["functions"])))
     elif job == "tests":
-        _run_tests(payload, write, ProjectTester(stdin, stdout, payload["shared"]))
+        copies = ProjectCopies(payload["shared"], is_tester=True)
+        _run_tests(payload, write, ProjectTester(stdin, stdout, copies))
     elif job == "answer":
-        _serve_answer(payload, write, result_fd, Answerer(stdin, stdout, payload["shared"]))
+        copies = ProjectCopies(payload["shared"], is_tester=False)
+        _serve_answer(payload, write, result_fd, Answerer(stdin, stdout, copies))
     elif _write_function(payload, write, payload["code"], decorator=None) is not None:  # the job "both"
         _run_tests(payload, write, tester=None)
     sys.stderr.flush()

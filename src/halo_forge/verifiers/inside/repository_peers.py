@@ -134,8 +134,8 @@ class Answerer(Peer):
 
     copies: ProjectCopies
 
-    def __init__(self, reader: int, writer: int, shared: Iterable[str]) -> None:
-        super().__init__(reader, writer, ProjectCopies(shared, is_tester=False))
+    def __init__(self, reader: int, writer: int, copies: ProjectCopies) -> None:
+        super().__init__(reader, writer, copies)
         self._function: Callable[..., Any]
         self.lend(self.load)
 
@@ -165,9 +165,9 @@ class ProjectTester(Tester):
 
     copies: ProjectCopies
 
-    def __init__(self, reader: int, writer: int, shared: Iterable[str]) -> None:
+    def __init__(self, reader: int, writer: int, copies: ProjectCopies) -> None:
         super().__init__(reader, writer, wait_for_exit=lambda timeout_s: None)  # it is in another sandbox
-        self.copies = ProjectCopies(shared, is_tester=True)
+        self.copies = copies
         self._root = os.getcwd()
         self._function: Callable[..., Any] | None = None
 
