@@ -10,7 +10,6 @@ import re
 import zlib
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from itertools import islice
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
@@ -65,34 +64,32 @@ _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "
 _COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
 _INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
 _ADVISED_PENALTY = 1.1
-_IN_PYTHON_FUNCTION = ("def ", "async def ", ")", " ", "\t")  # how the lines of a signature or a body start
-_MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
+_MORE_TEXT = "_more_text_"  # stands for what the model would have written next
 _CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
 
 
 @dataclass(frozen=True, slots=True)
 class _FunctionSyntax:
-    """Patterns for the parts of a function that follow its name."""
+    """Patterns for the parts of a function."""
 
-    signature: re.Pattern[str]
-    filler: re.Pattern[str]  # one piece of a body that does nothing: white space, a comment or a placeholder
-    end: re.Pattern[str]
-
-    def is_empty_from(self, text: str, position: int) -> bool:
-        while (piece := self.filler.match(text, position)) is not None:
-            position = piece.end()
-        return self.end.match(text, position) is not None
+    last_line_before_body: re.Pattern[str]
+    signature: re.Pattern[str]  # what follows the name
+    empty_body: re.Pattern[str]  # only white space, comments and placeholders, and then the end of the body
 
 
 _PYTHON_SYNTAX = _FunctionSyntax(
-    signature=re.compile(r'\s*\([^"#]{0,1000}?\)[^:\n]{0,200}:'),  # (a, b) -> int:
-    filler=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
-    end=re.compile(r"\Z|```|(?<=\n)\S"),  # the end of the text, a code fence, or an unindented line
+    last_line_before_body=re.compile(r"""(?:def |async def |[)\s]).*(?::|"{3}|'{3})"""),  # of a signature or docstring
+    signature=re.compile(r"\s*\(.{0,1000}?\)[^:\n]{0,200}:", re.S),  # (a, b) -> int:
+    empty_body=re.compile(
+        r"""(?s)(?>(?:\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*)*)"""
+        r"(?:\Z|```|(?<=\n)\S)"  # the end of the text, a code fence, or an unindented line
+    ),
 )
-_BRACE_SYNTAX = _FunctionSyntax(  # the braces of Go's types interface{} and struct{} are no body
-    signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*(?<!interface)(?<!struct)\{"),  # (int a) const {
-    filler=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
-    end=re.compile(r"\Z|```|\}"),
+_BRACE_SYNTAX = _FunctionSyntax(
+    last_line_before_body=re.compile(r".*\{"),
+    signature=re.compile(r"\s*\([^;{}()]{0,1000}\)[^;{}()\n]{0,200}\s*\{"),  # (int a) const {
+    # The closing brace has to end its line, or else the braces may be a type, such as interface{}.
+    empty_body=re.compile(r"(?>(?:\s+|//[^\n]*|/\*.*?\*/|\.\.\.)*)(?:\Z|```|\};?\s*$)", re.S | re.M),
 )
 
 
@@ -114,7 +111,10 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
         return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
-    return AnswerFault.NO_BODY if _lacks_body(problem, sample) else None
+    if not _lacks_body(problem, sample.form, text):  # this spares most samples the slower extraction
+        return None
+    program = extract_program(problem, sample)  # the empty function may only be a draft
+    return AnswerFault.NO_BODY if isinstance(program, str) and _lacks_body(problem, sample.form, program) else None
 
 
 def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
@@ -125,16 +125,12 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
         return verdict.outcome in (Outcome.NO_CODE, Outcome.BAD_EDIT) or sample.text.count("```") % 2 == 1
     if sample.form is SampleForm.COMPLETION and not is_chat_answer(sample.text):
         return not has_ended(problem, sample.text)
+    if sample.text.rstrip().endswith("``"):  # more text would break this fence
+        return verdict.outcome is Outcome.NO_CODE
 
-    answer = replace(sample, form=SampleForm.SOLUTION)
+    answer = replace(sample, form=SampleForm.SOLUTION, text=f"{sample.text}\n{_MORE_TEXT}")
     program = extract_program(with_answer_language(problem, answer), answer)
-    return not isinstance(program, str) or _last_words(program) == _last_words(sample.text)
-
-
-def _last_words(text: str) -> list[str]:
-    """The end of a text, from its last line with a letter or a digit. A lone brace could end any block of code."""
-    position = next((index for index in reversed(range(len(text))) if text[index].isalnum()), 0)
-    return text[text.rfind("\n", 0, position) + 1 :].split()
+    return not isinstance(program, str) or _MORE_TEXT in program
 
 
 def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
@@ -158,20 +154,20 @@ def _ends_in_a_loop(text: str) -> bool:
     return len(unindented) > _LOOP_COMPRESSION * len(zlib.compress(unindented))
 
 
-def _lacks_body(problem: Problem, sample: Sample) -> bool:
-    """Whether the completion, or every definition of the tested function in the answer, has an empty body."""
-    text, is_python = sample.text, problem.language is Language.PYTHON
+def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
+    """Whether the completion, or every definition of the tested function in the text, has an empty body."""
+    is_python = problem.language is Language.PYTHON
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
-    starts_in_function = sample.form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES
-    if is_python:  # the prompt may also end at the top level, as with a comment
-        starts_in_function &= problem.prompt.rstrip().rpartition("\n")[2].startswith(_IN_PYTHON_FUNCTION)
-    body_starts = [0] if starts_in_function else []
+    body_starts = []
+    if form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES:
+        last_line = problem.prompt.rstrip().rpartition("\n")[2]
+        body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
     if problem.entry_point is not None and problem.entry_point not in _CLASS.findall(text):
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
-        for occurrence in islice(re.finditer(re.escape(name), text), _MAX_DEFINITIONS):
+        for occurrence in re.finditer(re.escape(name), text):
             if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
-    return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)
+    return bool(body_starts) and all(syntax.empty_body.match(text, start) for start in body_starts)
 
 
 def has_completion_prompts(run: JSONObject) -> bool:

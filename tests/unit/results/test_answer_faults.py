@@ -22,6 +22,8 @@ STUB = 'def f(x: int) -> int:\n    """Return x.\n\n    >>> f(1)\n    1\n    """\
 CODE = Problem("p", STUB, Language.PYTHON, tests="assert f(1)", entry_point="f", prompt_is_code=True)
 CPP = Problem("p", "int f(int x) {\n", Language.CPP, tests="}", entry_point="f", prompt_is_code=True)
 GO = Problem("p", "Write f.", Language.GO, tests="func TestF() {}", entry_point="f")
+TYPESCRIPT = replace(GO, language=Language.TYPESCRIPT)
+FINISHED = replace(CODE, prompt=f"{STUB}    return x\n", entry_point=None)
 PROSE = Problem("p", "Write a program that prints the first ten primes, one on a line.", Language.CPP)
 STACK = Problem("p", "Write a stack.", Language.JAVA, tests="class Main {}", entry_point="Stack")
 FIX = Problem("p", "```cpp\n#include <iostream>\nusing namespace std;\nint main() {\n```\nFix it.", Language.CPP)
@@ -54,6 +56,13 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) []interface{} {\n    return nil\n}\n```", {}, None),
         (GO, "```go\nfunc f(x int) map[int]struct{} {\n    return nil\n}\n```", {}, None),
+        (TYPESCRIPT, "```ts\nfunction f(x: number): {} {\n    return x;\n}\n```", {}, None),
+        (TYPESCRIPT, "```ts\nfunction f(x) {}\n```\nSo:\n```ts\nfunction f({ x }) {\n    return x;\n}\n```", {}, None),
+        (CPP, "```cpp\nauto f = [](int x) { return x; };\nint main() {\n    while ( f(1)) {}\n}\n```", {}, None),
+        (CPP, "    // TODO\n}\n", COMPLETION, AnswerFault.NO_BODY),
+        (replace(CPP, prompt="void f(int x) {\n    g(x);\n"), "}\n", COMPLETION, None),
+        (FINISHED, "\ndef g():\n    return 0", COMPLETION, None),
+        (CODE, f'```python\n{STUB}\ndef f(x, end="."):\n    return 0\n```', {}, None),
         (STACK, "class Stack {\n    public Stack() {}\n    int size() { return 0; }\n}", {}, None),
         (FIX, "```cpp\n#include <iostream>\nusing namespace std;\nint main() { cout << 1 }\n```", {}, None),
         (FIX, FIX.prompt, {}, AnswerFault.REPEATS_PROMPT),
@@ -138,6 +147,22 @@ def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
     problem = Problem("p", STUB, Language.PYTHON, project=project, suffix="")
     one = judged("    return (", **CUT, **COMPLETION)
     assert is_code_cut(problem, one.sample, one.verdict)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_cut"),
+    [
+        ("Here it is:\n```python\n", True),
+        ("> ```python\n> def f(x):\n>     y = (", True),
+        ("> ```python\n> def f(x):\n>     return x\n> ```\n> It returns", False),
+        ("def f(x):\n    return x\n\nThis function returns the number that it", False),
+        ("```python\ndef g(x):\n    return x\n```\nThen:\n```python\ndef f(x):\n    return g(", True),
+        ("```python\ndef f(x):\n    return x\n```\nA caller:\n```python\ndef g(x):\n    x = f(x)\n    return x", False),
+    ],
+)
+def test_the_code_is_cut_only_if_the_program_needs_the_last_block(text: str, is_cut: bool) -> None:
+    one = judged(text, **CUT)
+    assert is_code_cut(CODE, one.sample, one.verdict) is is_cut
 
 
 def test_an_example_that_is_cut_after_a_brace_is_not_the_code() -> None:
