@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
+from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK, ProgramEnd
 from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.schema import AfterCode
-from halo_forge.types import JSONObject, Problem, Sample, SampleForm, thinking
+from halo_forge.types import JSONObject, Problem, Sample, SampleForm
 
 # Roughly one token each: " word", "Camel", "_part", a digit, up to two signs, or a line break with its indentation.
 _TOKEN_LIKE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
@@ -42,15 +43,13 @@ class AfterCodeTally:
             return
         if not FENCE_AND_LINE_BREAK.search(text.rstrip()):  # fast path: the answer ends with its only code block
             return
-        if problem.id not in self._program_ends:
-            self._program_ends[problem.id] = ProgramEnd.of(problem)
-        program_end = self._program_ends[problem.id]
+        program_end = self._program_ends.setdefault(problem.id, ProgramEnd.of(problem))  # each caches its analysis
         if program_end is None or (shortened := program_end.cut(text)) is None:
             return
         if not (text_after_code := text[len(shortened) :]).strip():
             return
         if sample.think_tokens:  # the thinking was counted separately, so leave it out of both the count and the text
-            tokens, counted_text = sample.n_tokens - sample.think_tokens, text[thinking.answer_start(text) :]
+            tokens, counted_text = sample.n_tokens - sample.think_tokens, strip_reasoning(text) or text
         else:
             tokens, counted_text = sample.n_tokens, (sample.reasoning or "") + text
         self._tokens += tokens * _estimate_tokens(text_after_code) / _estimate_tokens(counted_text)

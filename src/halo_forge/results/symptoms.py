@@ -165,10 +165,10 @@ class Symptoms:
             pass  # it is among the `anomalies`, and a higher token limit would not help
         elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
             self.answer_faults[fault].add(sample)
+        elif is_code_cut(problem, sample, verdict):  # a block in the right language may have been next
+            self.cut_off.add(sample)
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
-        elif is_code_cut(problem, sample, verdict):
-            self.cut_off.add(sample)
         elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
             self.no_main.add(sample)
         elif problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR:

@@ -8,8 +8,8 @@ import re
 from halo_forge.problems.code_prompts import parse_python
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
-# A suite is parsed only if a line starts with "assert (", or starts with a call and has a comparison.
-_MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|[\w.]++\(.*(?:[=!]=|[<>]| i[sn] ))", re.MULTILINE)
+# A suite is parsed only if a line starts with "assert (", or has a comparison and does not start with "assert".
+_MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?!assert\b).*(?:[=!]=|[<>]| i[sn] ))", re.MULTILINE)
 
 
 def has_vacuous_test(tests: str) -> bool:
@@ -29,7 +29,7 @@ def has_vacuous_test(tests: str) -> bool:
                 guarded.update(ast.walk(node))
             case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
                 return True
-            case ast.Expr(value=ast.Compare(left=ast.Call())) if node not in guarded:  # f(1) == 2
+            case ast.Expr(value=ast.Compare()) if node not in guarded:  # f(1) == 2
                 return True
     return False
 

@@ -109,6 +109,7 @@ def test_an_answer_that_passed_was_not_harmed_by_the_token_limit() -> None:
         ("```cpp\nint main() {}\n``", False),
         ("#include <vector>\nint main() {\n  int a =", True),
         ("First we have to think about", True),
+        ("Install it:\n```bash\napt install g++\n```\nThen we", True),
     ],
 )
 def test_the_token_limit_is_blamed_only_if_it_cut_the_code(text: str, is_cut: bool) -> None:
@@ -148,6 +149,14 @@ def test_no_hidden_test_was_shown_if_every_first_try_passed() -> None:
     assert kinds(with_tries(found, PROBLEMS, [], None)) == []
 
 
+@pytest.mark.parametrize("opening", ["<think>", ""])
+def test_the_tokens_after_the_code_are_a_share_of_those_after_the_thinking(opening: str) -> None:
+    text = f"{opening}{'hm ' * 5000}</think>\n```cpp\nint main() {{ cout << 1; }}\n```\n{'and ' * 80}"
+    found = result([judged(PROBLEMS[0], 0, text=text, n_tokens=5100, think_tokens=5000)])
+    assert found.after_code is not None
+    assert 75 <= found.after_code.tokens <= 85
+
+
 def test_a_command_beside_a_faulty_program_is_no_other_language() -> None:
     text = "```cpp\nint main( {}\n```\n```bash\ng++ a.cpp\n```\n```python\nprint(1)\n```"
     assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == []
@@ -169,6 +178,9 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert (f(1) == 2, 'message')", True),
         ("print(f(1) == 2)\nprint(f(2) == 3)", True),
         ("f(1) != 2", True),
+        ("2 == f(1)", True),
+        ("r = f(1)\nr == 2", True),
+        ("f(\n    1,\n) == 2", True),
         ("f(1) is None", True),
         ("f(1) < 2", True),
         ("from solution import f\nprint(f(1) == 2)", True),
