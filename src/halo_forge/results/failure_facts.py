@@ -7,6 +7,7 @@ benchmarks/view.py has the rule by which the facts were chosen, and docs/referen
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -22,23 +23,26 @@ from halo_forge.verifiers.frameworks.messages import MAX_NAMED
 _MIN_REPEATS = 3
 _MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
 _FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)  # "test_a.py::test_x: failed"
-# A heuristic that ignores the shell's quotes. It matches "pip install x" and "curl https://…", but not "pip install .".
+# A heuristic for the usual commands. It matches "pip install x" and "curl https://…", but not "pip install .".
 _DOWNLOAD = re.compile(
-    r"""(?:^|(?<!\\)[;&|(])[ \t]*+  # the start of a command
-    (?:(?:then|do|\w+=\S*+|sudo|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # the words before its program
+    r"""(?:^|[;&|(])[ \t]*+  # the start of a command
+    (?:(?:then|do|\w+=\S*+|sudo(?:[ ]-\w+)?|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # its prefixes
     (?: (?:\S{0,300}/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
         (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-quiet)){0,5}[ ]/  # unless local
           |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))
-      | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
-        (?:install|update|add|get|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
+      | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|uv|go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
+        (?:install|update|add|sync|get|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
       | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
       | git[ ]+(?:fetch|pull)\b
     )""",
     re.MULTILINE | re.VERBOSE,
 )
-_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "npm", "http", "fetch", "pull")  # a cheap prefilter
-# <<EOF or <<-'EOF', the rest of that line, and the body up to its closing line. The body is text, and is not run.
-_HERE_DOCUMENT = re.compile(r"(?m)(?<!<)<<-? *['\"\\]?([^\W\d][\w-]*)(?P<rest>.*)(?s:\n.*?(?:^\t*\1$|\Z))?")
+_SHELL_TEXT = re.compile(  # the parts of a script that are not searched for commands
+    r"""\\(?s:.)|(?<!\S)\#.*  # an escaped character, or a comment
+    | (?P<string>'[^']*'|"[^"\\]*(?:\\(?s:.)[^"\\]*)*")
+    | (?<!<)<<-?[ ]*['"\\]?(?P<tag>[^\W\d][\w-]*)(?P<rest>.*)(?s:\n.*?(?:^\t*(?P=tag)$|\Z))?  # a here-document""",
+    re.MULTILINE | re.VERBOSE,
+)
 
 
 class Fact(StrEnum):
@@ -134,14 +138,11 @@ def count_facts(episodes: Iterable[tuple[EpisodeOutline, Verdict]]) -> dict[Fact
 
 def _first_repetition(steps: Sequence[Step]) -> int | None:
     """The step at which the same commands first got the same outputs `_MIN_REPEATS` times in a row."""
-    previous_calls: list[tuple[str, str | None]] = []
-    times = 0
+    recent: deque[list[tuple[str, str | None]]] = deque(maxlen=_MIN_REPEATS)
     for number, step in enumerate(steps, 1):
-        calls = [(call.shown, call.output) for call in step.calls]
-        times = times + 1 if calls and calls == previous_calls else 1
-        if times == _MIN_REPEATS:
+        recent.append([(call.shown, call.output) for call in step.calls])
+        if step.calls and recent.count(recent[-1]) == _MIN_REPEATS:
             return number
-        previous_calls = calls
     return None
 
 
@@ -153,8 +154,12 @@ def _uses_network(call: Call) -> bool:
     # A successful command may print a source file with the error text, and an agent program reports no exit status.
     if call.tool is None and call.exit_code != 0 and call.output and NO_NETWORK.search(call.output):
         return True
-    command = _HERE_DOCUMENT.sub(r"\g<rest>", call.command)
-    return any(word in command for word in _DOWNLOAD_WORDS) and _DOWNLOAD.search(command) is not None
+    return _DOWNLOAD.search(_SHELL_TEXT.sub(_as_plain_words, call.command)) is not None
+
+
+def _as_plain_words(text: re.Match[str]) -> str:
+    """What replaces a match of `_SHELL_TEXT`. A string keeps its words, since they may be a path or a URL."""
+    return re.sub(r"[;&|(\n]", " ", text["string"]) if text["string"] else text["rest"] or " "
 
 
 def _misses_reference_files(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:
