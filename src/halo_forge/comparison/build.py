@@ -89,6 +89,9 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
     if (overall := pair.difference) is None:
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
     a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
+    for result in (a, b):  # the longest answers finish last, so missing samples would bias the outcome
+        if result.total_missing if isinstance(result, AfterTries) else result.missing:
+            return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 
     is_significant = pair.p_value is not None and pair.p_value <= alpha

@@ -42,6 +42,16 @@ def test_the_bounds_are_those_of_drawing_weights(problems: int) -> None:
     assert margin_interval(list(gaps)) == pytest.approx(drawn, abs=0.02 * (drawn[1] - drawn[0]))
 
 
+@pytest.mark.parametrize("incomplete", ["base", "new"])
+def test_a_result_with_missing_samples_passes_no_gate(incomplete: str) -> None:
+    results = {name: result(name, [(1, 1)] * 200) for name in ("base", "new")}
+    results[incomplete] = changed(results[incomplete], missing=150)
+    gate = compare(list(results.values()), require="no-worse", margin=3).gate
+    assert gate is not None
+    assert gate.outcome is UNDECIDED
+    assert gate.candidates[0].why_not == f"{incomplete} lacks samples; finish its run"
+
+
 def test_equal_differences_give_no_interval_of_width_0() -> None:
     assert margin_interval([-1.0] * 16) == pytest.approx((-1, -0.588), abs=0.005)
     assert margin_interval([0.0] * 1_000_000) == pytest.approx((-3.69e-6, 3.69e-6), rel=0.01)
