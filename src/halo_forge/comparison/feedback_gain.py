@@ -14,7 +14,7 @@ from statistics import fmean
 
 from halo_forge.comparison.margin import grouped_interval
 from halo_forge.metrics import pass_at_k
-from halo_forge.results.schema import FeedbackGain, MeanTokens, ProblemCount, Result
+from halo_forge.results.schema import FeedbackGain, MeanTokens, ProblemCount, Result, group_names
 from halo_forge.results.tries import counts_after
 from halo_forge.store import JudgedSample
 
@@ -74,7 +74,7 @@ def _gain(result: Result, tries: int, prompt: _TokenTally, completion: _TokenTal
     return FeedbackGain(
         pass_at_k=fmean(pass_at_n),
         difference=fmean(gaps),
-        interval=grouped_interval(gaps, result.groups_of(problems)) if len(gaps) > 1 else None,
+        interval=grouped_interval(gaps, group_names(problems, problems)) if len(gaps) > 1 else None,
         tokens_with_feedback=MeanTokens(
             prompt=prompt.with_feedback(problems, tries), completion=completion.with_feedback(problems, tries)
         ),

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.build import paired
 from halo_forge.comparison.checks import setting_differences
+from halo_forge.comparison.feedback_gain import feedback_gains
 from halo_forge.comparison.types import Direction
 from halo_forge.metrics import mean_pass_at_k, mean_rate
 from halo_forge.results import load_results
@@ -335,6 +336,9 @@ def record_groups(result: Path, concepts: dict[str, str]) -> None:
     if any(data["problems"][name].get("group") != group for name, group in groups.items()):
         for name, group in groups.items():
             data["problems"][name]["group"] = group
+        for tries, gain in feedback_gains(Result.model_validate(data), samples=()).items():  # only tokens need samples
+            if gain is not None:
+                data["feedback_gain"][str(tries)]["interval"] = gain.interval
         atomic_write(result, [encode_document(data)])
 
 

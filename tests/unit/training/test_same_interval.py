@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import random
 from pathlib import Path
 
 import pytest
 
 from halo_forge.comparison import compare
+from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.statistics import sign_flip
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.raft_run import UNDECIDED
@@ -36,6 +38,14 @@ def test_both_give_the_same_interval_and_verdict(
         assert ours["clusters"] == concepts
     if 1 < concepts < problems:
         assert differences["pass_at_1"]["p_value"] == sign_flip(after, before, 1, list(concept_of.values()))[0]
+
+
+def test_the_gain_of_feedback_counts_a_concept_as_one_observation(tmp_path: Path) -> None:
+    tries = {f"problems.p{n}.tries": {2: {"n": 2, "c": 2}} for n in range(30)}
+    gain = {"pass_at_k": 0.0, "difference": 1.0, "interval": margin_interval([1.0] * 30)}
+    file = write_result(tmp_path / "x.json", [(2, 0)] * 30, later_tries={2: {}}, feedback_gain={2: gain}, **tries)
+    summary.record_groups(file, {f"p{n}": f"concept {n % 3}" for n in range(30)})
+    assert json.loads(file.read_text())["feedback_gain"]["2"]["interval"] == pytest.approx(margin_interval([1.0] * 3))
 
 
 def test_problems_of_one_group_count_as_one_in_a_rate_too(tmp_path: Path) -> None:
