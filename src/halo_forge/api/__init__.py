@@ -29,7 +29,7 @@ from halo_forge.training.exporting.spec import DataExport, ExportSettings, Expor
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
 from halo_forge.types.events import Event, Finished, Listener, Note
-from halo_forge.types.plan import DryRun
+from halo_forge.types.plan import DryRun, without_none
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
@@ -147,7 +147,7 @@ def decide(
     from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
 
     with _reword_errors(), _open_listener() as listener:
-        decide_settings = DecideSettings(**_without_none(settings))
+        decide_settings = DecideSettings(**without_none(**settings))
         function = deciding.plan_decision if dry_run else deciding.decide
         return function([baseline, candidate], prompts, decide_settings, listener, threading.Event())
 
@@ -273,16 +273,12 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
 def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
     with _reword_errors(), _open_listener() as listener:
-        return call_in_child(task, spec_type(**_without_none(fields)), listener, threading.Event())
+        return call_in_child(task, spec_type(**without_none(**fields)), listener, threading.Event())
 
 
 def _execute_run(resume_hint: str, /, **fields: Any) -> Result:
     with _reword_errors(), _open_listener(resume_hint) as listener:
-        return execute_in_child(RunSpec(**_without_none(fields)), listener, threading.Event())
-
-
-def _without_none(keywords: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in keywords.items() if value is not None}  # ``None`` asks for the default
+        return execute_in_child(RunSpec(**without_none(**fields)), listener, threading.Event())
 
 
 @contextmanager

@@ -20,6 +20,7 @@ from halo_forge.errors import SampleFileError
 from halo_forge.models.messages import Message, Tool, ToolCall
 from halo_forge.types import JSONObject
 from halo_forge.types.episode import Piece, Step, StoredRequest
+from halo_forge.types.plan import without_none
 
 _BLOCK_CHARACTERS = 64  # a shorter repetition within a text is not worth a reference
 _MIN_TEXT_CHARACTERS = 4 * _BLOCK_CHARACTERS
@@ -133,14 +134,11 @@ class _TextEncoder:
 def message_fields(message: Message) -> JSONObject:
     """A message as it is stored."""
     calls = [
-        _present(id=call.id, name=call.name, arguments=call.arguments, echo=call.echo) for call in message.tool_calls
+        without_none(id=call.id, name=call.name, arguments=call.arguments, echo=call.echo)
+        for call in message.tool_calls
     ]
     text = {"role": message.role, "content": message.content}
-    return text | _present(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
-
-
-def _present(**fields: object) -> JSONObject:
-    return {name: value for name, value in fields.items() if value is not None}
+    return text | without_none(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
 
 
 def new_texts(stored: StoredRequest) -> dict[int, str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.types.display import render
@@ -159,6 +159,11 @@ class DryRun:
 
     def __repr__(self) -> str:
         return render("halo_forge.report.plan_text:full_text", self)
+
+
+def without_none(**fields: Any) -> dict[str, Any]:
+    """The fields that are not ``None``. In settings, ``None`` asks for the default."""
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def total(parts: Iterable[_Number | None]) -> _Number | None:
