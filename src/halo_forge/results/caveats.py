@@ -104,7 +104,7 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
         return
     what = f"UNFINISHED ({progress})"
     if progress.judged == progress.wanted:
-        what += ": later tries are missing" if result.max_tries > 1 else ": the result is not written yet"
+        what += ": later tries may be missing" if result.max_tries > 1 else ": the result is not written yet"
     elif result.samples.total:
         bias = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
         what += f": {bias}, so the rates so far may mislead"
@@ -163,7 +163,8 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
     rate = mean_pass_at_k([(n, c) for n, c in counts_without_refused if n], 1).value
     if rate is not None:
         what += f"; without them, pass@1 is {rate:.1%}"
-    yield _on_samples("refused", affected, what, "if the server is at fault, fix it, and add --retry-refused")
+    remedy = "add --retry-refused (in a training, --fresh)" if "sampling" in run.result.run else "sample them again"
+    yield _on_samples("refused", affected, what, f"if the server is at fault, fix it, and {remedy}")
 
 
 def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:

@@ -147,7 +147,7 @@ def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
         graded = [result for result in results if result.run.get(_KIND_KEY) == _LISTS_ALL]
         others = [{name: count for result in graded or results for name, count in (result.problems or {}).items()}]
         if others[0] and not graded:
-            notes.append("failed instances may be unlisted, so a rate may be too high; also name a run of your own")
+            notes.append("failures may be unlisted, so a rate may be too high; add a run of your own that has verdicts")
     return [_narrowed(result, others, notes) if _KIND_KEY in result.run else result for result in results]
 
 

@@ -134,10 +134,11 @@ class Symptoms:
             if Anomaly.OTHER_MODEL in anomalies:
                 self.other_models[sample.model].add(sample)
 
-        if sample.refusal is not None:
+        if sample.refusal is not None or sample.finish_reason is FinishReason.REFUSED:
+            message = sample.refusal or "its message is not known"  # as for samples from a file
             self.refused[sample.problem_id, verdict.passed] += 1
-            if sample.refusal in self.refusals or len(self.refusals) < _MAX_REFUSALS:
-                self.refusals[sample.refusal] += 1
+            if message in self.refusals or len(self.refusals) < _MAX_REFUSALS:
+                self.refusals[message] += 1
         if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
             if THINK.end in sample.text:
                 self.thinking_opened.add(sample)

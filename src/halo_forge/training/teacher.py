@@ -31,7 +31,6 @@ _ADVISED_OPTION = re.compile(rf"--({'|'.join(_KEYS).replace('_', '-')})(?![\w-])
 
 def for_teacher(advice: str) -> str:
     """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
-    advice = advice.replace("add --retry-refused", "start over with --fresh")
     advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
     advice = advice.replace("use --samples", "use --train-samples")
     advice = re.sub(r"--model(?![\w-])", "--teacher", advice)

@@ -254,6 +254,14 @@ def test_functions_without_a_main_get_advice_in_place_of_the_linkers_words() -> 
     assert "no_main" not in str(kinds(result([judged(PROBLEMS[0], 0, Outcome.COMPILE_ERROR, other)])))
 
 
+def test_refused_samples_from_a_file_have_their_caveat_without_the_servers_message() -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.REFUSED)
+    (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), RUN, len(samples)).caveats
+    assert (caveat.kind, caveat.samples) == ("refused", 20)
+    assert "--" not in caveat.advice
+    assert result(samples).caveats[0].advice.endswith("add --retry-refused (in a training, --fresh)")
+
+
 def test_samples_that_a_server_refused_or_cut_are_not_also_a_common_failure() -> None:
     refused = {"text": "", "finish_reason": FinishReason.REFUSED, "refusal": "no"}
     cut = {"text": "```cpp\nint main() {", "finish_reason": FinishReason.LENGTH, "anomalies": (Anomaly.CONTEXT_FULL,)}

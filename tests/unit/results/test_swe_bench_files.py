@@ -10,6 +10,7 @@ import pytest
 from halo_forge.errors import ResultFileError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results import load_results
+from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import REPORT, official_files
 from halo_forge.store import JudgedSample, Times
@@ -36,6 +37,8 @@ def test_a_leaderboard_entry_on_its_own_has_a_note_on_its_rate(tmp_path: Path) -
     graded.write_text(json.dumps({"resolved_ids": ["a__b-1"], "unresolved_ids": ["a__b-2"]}))
     assert "may be too high" in "".join(load_results([entry]).notes)
     assert "may be too high" not in "".join(load_results([entry, graded]).notes)
+    without_verdicts = Result(pass_at_k={}, problems={})
+    assert "a run of your own that has verdicts" in "".join(load_results([entry, without_verdicts]).notes)
 
 
 @pytest.mark.parametrize(("lists", "total"), [({"completed_ids": ["a__b-1"], "empty_patch_ids": []}, 1), ({}, 2)])

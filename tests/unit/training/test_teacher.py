@@ -29,7 +29,6 @@ from support.rafting import candidate
         ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
         ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
         ("only with --price-in or", "only with --teacher-option price-in or"),
-        ("fix it, and add --retry-refused", "fix it, and start over with --fresh"),
         ("halo-forge sets that field; use --samples", "halo-forge sets that field; use --train-samples"),
     ],
 )

@@ -88,7 +88,7 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
         "shard": "each interim analysis needs all samples so far",
         "samples": "the plan of the interim analyses sets it, up to --max-samples",
         "sampling": "the model and the file must be sampled alike, whatever their files say",
-        "prompt_style": "the check is about the prompts that the file gets by default",
+        "prompt_style": "the check is about the file's default prompts; for others, use benchmark decide",
         "protocol": "the check is about the prompts that the file gets by default",
     }
 
