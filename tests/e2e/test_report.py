@@ -103,7 +103,7 @@ def test_samples_and_problems_that_are_damaged_are_said(scored: CommandLine) -> 
     page = text_of(scored, "x.html")
     assert "Not all samples: " in page
     assert "x.samples.jsonl:13: not a judged sample" in page
-    assert "Not all prompts: not a problem of a run" in page
+    assert "cannot be read from x.problems.jsonl" in page
 
 
 def test_samples_of_another_result_are_said(scored: CommandLine) -> None:

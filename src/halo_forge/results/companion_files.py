@@ -6,13 +6,14 @@ described by a "gap": a sentence that the report shows to the reader.
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from halo_forge._util.files import Source, open_file, read_records
+from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
@@ -71,9 +72,11 @@ _MAX_ANSWER_CHARS = 64_000
 
 def files_of_result(result: Result | Path) -> RunFiles:
     """The files of a run, given its result, its result file or its file of samples. Backups are not paired."""
-    path = str(result) if isinstance(result, Path) else result.path
+    path = str(result if isinstance(result, Path) else result.path).removesuffix(".samples.jsonl")
+    if os.path.islink(path) and not os.path.exists(path.removesuffix(".json") + ".samples.jsonl"):
+        path = os.path.realpath(path)  # such as "latest.json", whose other files are beside its target
     try:
-        return RunFiles.of(Path(path.removesuffix(".samples.jsonl")))
+        return RunFiles.of(Path(path))
     except StoreError:  # no run can have this name
         raise ResultFileError(f"{quote_path(path)} is not the result of a run, so it has no samples") from None
 
@@ -83,8 +86,8 @@ def with_stored_ids(result: Result) -> Result:
     with suppress(HaloForgeError, OSError):  # often only the result was copied
         match read_identity(files_of_result(result)):
             case {"problems": {"hashes": dict(hashes)}} if result.problems:
-                ids = {digest: name for name, digest in hashes.items()}
-                problems = {ids.get(count.hash, name): count for name, count in result.problems.items()}
+                ids = {key: name for name, digest in hashes.items() for key in (digest, without_home(name))}
+                problems = {ids.get(count.hash or name, name): count for name, count in result.problems.items()}
                 return result.model_copy(update={"problems": problems})
     return result
 
@@ -97,34 +100,22 @@ def evidence_of(result: Result, *, max_chars: int = _MAX_ANSWER_CHARS) -> Result
     except ResultFileError as error:
         return ResultEvidence(gaps=(f"{error}.",))
     gaps: list[str] = []
-    problem_gaps: list[str] = []
-    problems = stored_problems(files, problem_gaps)
+    problems = stored_problems(files)
     answers = tuple(_read_answers(files, result, problems, gaps, max_chars))
     if not gaps and result.unfinished is None:  # a running run may have added samples since
         gaps += sample_gaps(result, files, answers)
         if result.problems:  # a later run may have added problems
             answers = tuple(a for a in answers if a.sample.problem_id in result.problems or a.verdict.score is None)
     unjudged = tuple(_unjudged(files, result, problems))
-    if not answers and not unjudged:
-        return ResultEvidence(gaps=tuple(gaps))
-    return ResultEvidence(answers, problems, (*gaps, *problem_gaps), unjudged)
+    return ResultEvidence(answers, problems, (*gaps, *prompt_gaps(result, files, problems, answers)), unjudged)
 
 
-def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
-    """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
-    if not files.problems.exists():
-        gaps.append(no_prompts_message(files))
-        return {}
-    problems = {}
-    source = Source(str(files.problems), ResultFileError)
-    try:
-        with open_file(source.name, source) as stream:
-            for record in read_records(stream, source):
-                problem = parse_stored(record.data)
-                problems[problem.id] = problem
-    except (ResultFileError, ValueError) as error:
-        gaps.append(f"Not all prompts: {error}.")
-    return problems
+def stored_problems(files: RunFiles) -> dict[str, StoredProblem]:
+    """The problems that a run has stored, by id, as far as they can be read. `prompt_gaps` reports the others."""
+    problems = intact_lines(files.problems, lambda raw: parse_stored(decode_line(raw)))
+    with suppress(OSError):
+        return {problem.id: problem for problem in problems}
+    return {}
 
 
 def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope:
@@ -138,16 +129,21 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
         files = files_of_result(result)
-        problems = stored_problems(files, gaps=[])
+        problems = stored_problems(files)
         for judged in scope_of(result, stored_ids=()).of(read_samples_file(files.samples)):
             outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
             if outline is not None:
                 yield outline, judged.verdict
 
 
-def no_prompts_message(files: RunFiles) -> str:
-    """The message for a result whose problems file is missing."""
-    return f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."
+def prompt_gaps(result: Result, files: RunFiles, stored: Iterable[str], answers: Iterable[StoredAnswer]) -> list[str]:
+    """A message if some `answers` have no `stored` problem, because the problems file is missing, cut or damaged."""
+    lacking = {answer.sample.problem_id for answer in answers}.difference(stored)
+    if lacking and not files.problems.exists():
+        return [f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."]
+    if lacking and not result.path.endswith(".samples.jsonl"):  # that file also has the problems of earlier commands
+        return [f"Not all prompts: {len(lacking)} cannot be read from {quote_path(files.problems.name)}."]
+    return []
 
 
 def joined_id(benchmark: str, problem: str) -> str:

@@ -149,8 +149,6 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     """The result files under a folder, sorted by name, with numbers in numerical order."""
     files = [entry for entry in _current_entries(Path(path)) if not entry.is_dir()]
     results = [str(file) for file in files if _may_be_result(file)]
-    # Prefer result files to their sample lines.
-    results = [file for file in results if not _has_sample_lines(file)] or results
     runs = (files_of_run(file) for file in files if file.name.endswith(_RUN_JSON))
     without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
     if unfinished:
@@ -162,6 +160,8 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
         if without_result:
             advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
+    # Prefer result files to their sample lines.
+    results = [file for file in results if not _has_sample_lines(file)] or results
     return sorted(results, key=natural_sort_key)
 
 

@@ -70,7 +70,7 @@ def overview_of(result: Result) -> Overview:
     overview = Overview()
     with suppress(ResultFileError, OSError):
         files = files_of_result(result)
-        follower = StoreFollower(files, scope_of(result, stored_problems(files, gaps=[])).has)
+        follower = StoreFollower(files, scope_of(result, stored_problems(files)).has)
         overview.add(follower.read_new())
         overview.playing = tuple(follower.playing.values())
     return overview
@@ -99,7 +99,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
         raise ResultFileError(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
-    problems = stored_problems(files, gaps=[])
+    problems = stored_problems(files)
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:
         first_tries = list(follower.read_new())

@@ -18,6 +18,7 @@ from pydantic import ValidationError
 
 from halo_forge._util.files import ByteStream, Record, Source, read_records, stem
 from halo_forge._util.json_errors import describe_json_error, trailing_comma
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message, number_as_text, whole_number
 from halo_forge.problems.samples.formats import ID_KEYS
@@ -151,7 +152,7 @@ def _read_problem_id(record: Record, source: Source) -> str:
     name = number_as_text(whole_number(record.data[key]))
     if not is_problem_id(name):
         raise source.invalid(f"'{key}' must be a whole number or one line of text; correct it", record)
-    return name
+    return without_home(name)  # as in a result file, so that the two can be paired
 
 
 def is_problem_id(name: object) -> TypeGuard[str]:

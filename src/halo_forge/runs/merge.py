@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
 from itertools import groupby, pairwise
 from operator import itemgetter
-from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
@@ -18,6 +17,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import parse_stored
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.hardware.session import encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -64,7 +64,7 @@ class _ShardResult:
                 raise ResultFileError(
                     f"{path} is not a shard of a run; merge joins results that were made with --shard I/N"
                 )
-        files = RunFiles.of(Path(result.path))
+        files = files_of_result(result)
         try:
             identity = read_identity(files)
         except StoreError:

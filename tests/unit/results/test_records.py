@@ -53,6 +53,28 @@ def test_a_damaged_file_of_problems_is_named(result: Result, tmp_path: Path) -> 
         result.records()
 
 
+@pytest.mark.parametrize("kept", [0, 1])
+def test_a_file_of_problems_that_lacks_whole_lines_is_named(result: Result, tmp_path: Path, kept: int) -> None:
+    file = tmp_path / "x.problems.jsonl"
+    file.write_text("".join(file.read_text().splitlines(keepends=True)[:kept]))
+    reader = RunReader(tmp_path / "x.json")
+    reader.update()
+    gap = f"Not all prompts: {2 - kept} cannot be read from x.problems.jsonl."
+    assert evidence_of(result).gaps == reader.evidence().gaps == (gap,)
+
+
+def test_a_link_to_a_result_has_its_samples(result: Result, tmp_path: Path) -> None:
+    (tmp_path / "latest.json").symlink_to("x.json")
+    assert load_results([tmp_path / "latest.json"]).results[0].records() == result.records()
+
+
+def test_samples_beside_a_link_are_found(result: Result, tmp_path: Path) -> None:
+    links = [tmp_path / "x.json", tmp_path / "x.samples.jsonl"]
+    for number, link in enumerate(links):
+        link.symlink_to(link.rename(tmp_path / f"blob{number}"))  # as in the cache of Hugging Face
+    assert [len(loaded.records()) for loaded in load_results(links).results] == [2, 2]
+
+
 @pytest.mark.parametrize("name", ["z.pending.jsonl", "my.run"])
 def test_a_result_of_any_name_can_be_reported(result: Result, tmp_path: Path, name: str) -> None:
     renamed = result.model_copy(update={"path": str(tmp_path / name)})
@@ -187,7 +209,9 @@ def test_samples_belong_to_a_result_that_has_shortened_their_ids(
         judge(store, replace(sample(0, name), episode=episode), Outcome.WRONG_ANSWER)
         store.write_result({"pass_at_k": {}, "problems": {"~/a.py": {"n": 1, "c": 0, "hash": "1"}}})
     (result,) = load_results([tmp_path / "x.json"]).results
-    assert evidence_of(result).gaps == ()
+    (from_lines,) = load_results([tmp_path / "x.samples.jsonl"]).results
+    assert list(from_lines.problems or ()) == ["~/a.py"]
+    assert evidence_of(result).gaps == evidence_of(from_lines).gaps == ()
     assert len(list(stored_outlines(result))) == 1
     assert len(list(episodes_of(result.model_copy(update={"agent": AgentCount.model_construct()})))) == 1
 

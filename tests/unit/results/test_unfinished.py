@@ -275,6 +275,17 @@ def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     assert list(gain_lines(result)) == [], "the run has --samples 2 already"
 
 
+def test_a_run_that_may_have_all_its_tries_is_not_said_to_lack_some(store: RunStore) -> None:
+    store.write_pending(replace(PENDING, run=RUN | {"tries": 2}, wanted=1))
+    judge(store, sample(0))
+    assert read_unfinished(store.files).caveats[0].what.endswith("later tries may be missing")
+
+
+def test_a_folder_does_not_list_sample_lines_beside_an_unfinished_run(store: RunStore, tmp_path: Path) -> None:
+    (tmp_path / "x_results.jsonl").write_text('{"task_id": "p", "passed": true}')
+    assert [result.path for result in load_results([tmp_path], unfinished=True).results] == [str(store.files.result)]
+
+
 def test_a_damaged_line_does_not_hide_a_run_with_later_tries(store: RunStore) -> None:
     store.write_pending(replace(PENDING, run=RUN | {"tries": 2}))
     store.files.samples.write_bytes(b"damaged\n" + judged_line(0))

@@ -17,7 +17,7 @@ from halo_forge.results.companion_files import (
     ResultEvidence,
     StoredAnswer,
     files_of_result,
-    no_prompts_message,
+    prompt_gaps,
     sample_gaps,
     scope_of,
 )
@@ -156,8 +156,7 @@ class RunReader:
         gaps: list[str] = []
         if self._state is None:
             gaps += sample_gaps(self.result(), self._files, answers)
-        if answers and not self._problems:
-            gaps.append(no_prompts_message(self._files))
+        gaps += prompt_gaps(self.result(), self._files, self._problems, answers)
         return ResultEvidence(answers, self._problems, tuple(gaps), self.unjudged())
 
     def _tries_of(self, key: SampleKey) -> Iterator[_Try]:

@@ -20,9 +20,10 @@ from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import ResultFileError, StoreError, quote_path, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
+from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.raft_run import Dropped
 from halo_forge.results.revisions import prompt_revision_of
-from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store import JudgedSample, Scope, read_samples_file
 from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
@@ -105,7 +106,7 @@ class SampleIndex:
     ) -> Iterator[tuple[object, ...]]:
         """A row of the table for each try in `source`, which is the result with this `number`."""
         result = source.result
-        files = RunFiles.of(Path(result.path))
+        files = files_of_result(result)
         problems = {problem.id: problem for problem in source.problem_set.problems}
         # The result of a RAFT cycle counts only its first round, but the cycle trains on all rounds.
         folder = files.result.parent.resolve()

@@ -24,13 +24,12 @@ from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import lacks_tries, with_stored_ids
+from halo_forge.results.companion_files import files_of_result, lacks_tries, with_stored_ids
 from halo_forge.results.find import entries_under
 from halo_forge.results.schema import Result
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
-from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
@@ -72,7 +71,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     for result in results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
-        if ids and lacks_tries(result, files := RunFiles.of(Path(result.path))):
+        if ids and lacks_tries(result, files := files_of_result(result)):
             listener(Note(f"warning: tries that are missing from {quote_path(str(files.tries))} are not exported"))
         if ids:
             sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
@@ -90,7 +89,7 @@ def _is_problem_set(name: str) -> bool:
 
 def _check_exportable(result: Result) -> None:
     path = quote_path(result.path)
-    has_samples = not result.path.endswith(".samples.jsonl") and RunFiles.of(Path(result.path)).samples.exists()
+    has_samples = not result.path.endswith(".samples.jsonl") and files_of_result(result).samples.exists()
     if result.problems is None or not has_samples:
         raise ResultFileError(f"{path} is not a result with its samples beside it; give the .json file of a whole run")
     if result.setting("sampling", "fim_template") is not None:
