@@ -17,6 +17,7 @@ from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.errors import HaloForgeError, UserError, options_to_keywords
 from halo_forge.models.function import ModelFunction
+from halo_forge.models.messages import without_none
 from halo_forge.report.caveat_text import Severity, lines_of
 from halo_forge.report.notebook import open_display
 from halo_forge.results.caveats import caveats_of
@@ -147,7 +148,7 @@ def decide(
     from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
 
     with _reword_errors(), _open_listener() as listener:
-        decide_settings = DecideSettings(**_without_none(settings))
+        decide_settings = DecideSettings(**without_none(**settings))
         function = deciding.plan_decision if dry_run else deciding.decide
         return function([baseline, candidate], prompts, decide_settings, listener, threading.Event())
 
@@ -272,17 +273,13 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
 
 def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
-    with _reword_errors(), _open_listener() as listener:
-        return call_in_child(task, spec_type(**_without_none(fields)), listener, threading.Event())
+    with _reword_errors(), _open_listener() as listener:  # a field that is ``None`` gets its default
+        return call_in_child(task, spec_type(**without_none(**fields)), listener, threading.Event())
 
 
 def _execute_run(resume_hint: str, /, **fields: Any) -> Result:
     with _reword_errors(), _open_listener(resume_hint) as listener:
-        return execute_in_child(RunSpec(**_without_none(fields)), listener, threading.Event())
-
-
-def _without_none(keywords: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in keywords.items() if value is not None}  # ``None`` asks for the default
+        return execute_in_child(RunSpec(**without_none(**fields)), listener, threading.Event())
 
 
 @contextmanager

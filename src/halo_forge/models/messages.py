@@ -33,6 +33,10 @@ def as_object(value: object) -> JSONObject:
     return value if isinstance(value, dict) else {}
 
 
+def without_none(**fields: Any) -> JSONObject:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
 def as_objects(value: object) -> list[JSONObject]:
     """The JSON objects in `value` if it is a list, or else ``[]``."""
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.models.messages import without_none
 from halo_forge.report.agent_text import is_agent
 from halo_forge.results.companion_files import files_of_result, with_stored_ids
 from halo_forge.results.schema import Result
@@ -56,7 +57,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
         steps.append(_agent_step(step, number, prices) | aside)
     settings = result.setting("sampling", "agent") or {}
     version = settings.get("program_version") if "program" in settings else result.setting("halo_forge") or __version__
-    agent = _without_none(
+    agent = without_none(
         name=settings.get("program", "halo-forge"),
         version=version or "unknown",
         model_name=result.model,
@@ -68,7 +69,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
         "session_id": session_id(result, judged),
         "agent": agent,
         "steps": [{"step_id": number, **step} for number, step in enumerate(steps, 1)],
-        "final_metrics": _without_none(
+        "final_metrics": without_none(
             total_prompt_tokens=sample.prompt_tokens,
             total_completion_tokens=sample.n_tokens,
             total_cached_tokens=sample.cached_tokens,
@@ -82,8 +83,8 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             "outcome": verdict.outcome,
             "reward": verdict.score,
             "patch": sample.text,
-            **_without_none(refusal=sample.refusal, last_words=episode.last_words),
-            **_without_none(unfinished_run=result.unfinished and str(result.unfinished)),
+            **without_none(refusal=sample.refusal, last_words=episode.last_words),
+            **without_none(unfinished_run=result.unfinished and str(result.unfinished)),
         },
     }
     public = without_home(document)
@@ -100,13 +101,13 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
             results.append({"source_call_id": call_id, "content": call.output, "extra": {"exit_code": call.exit_code}})
     if step.format_error is not None:
         results.append({"content": step.format_error, "extra": {"format_error": True}})
-    metrics = _without_none(
+    metrics = without_none(
         prompt_tokens=step.prompt_tokens,
         completion_tokens=step.n_tokens,
         cached_tokens=step.cached_tokens,
         cost_usd=prices and prices.cost(step.usage),
     )
-    return _without_none(
+    return without_none(
         source="agent",
         model_name=step.model,
         message=step.text,
@@ -115,7 +116,3 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
         observation={"results": results} if results else None,
         metrics=metrics or None,
     )
-
-
-def _without_none(**fields: object) -> JSONObject:
-    return {name: value for name, value in fields.items() if value is not None}

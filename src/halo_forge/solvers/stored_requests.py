@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from halo_forge.errors import SampleFileError
-from halo_forge.models.messages import Message, Tool, ToolCall
+from halo_forge.models.messages import Message, Tool, ToolCall, without_none
 from halo_forge.types import JSONObject
 from halo_forge.types.episode import Piece, Step, StoredRequest
 
@@ -133,14 +133,11 @@ class _TextEncoder:
 def message_fields(message: Message) -> JSONObject:
     """A message as it is stored."""
     calls = [
-        _present(id=call.id, name=call.name, arguments=call.arguments, echo=call.echo) for call in message.tool_calls
+        without_none(id=call.id, name=call.name, arguments=call.arguments, echo=call.echo)
+        for call in message.tool_calls
     ]
     text = {"role": message.role, "content": message.content}
-    return text | _present(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
-
-
-def _present(**fields: object) -> JSONObject:
-    return {name: value for name, value in fields.items() if value is not None}
+    return text | without_none(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
 
 
 def new_texts(stored: StoredRequest) -> dict[int, str]:
