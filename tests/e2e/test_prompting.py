@@ -87,7 +87,7 @@ def test_other_examples_are_another_run(ready: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (("--n-few-shot", "2"), "--n-few-shot 2 needs examples; leave it out, or add --few-shot FILE"),
+        (("--n-few-shot", "2"), "--n-few-shot 2 has no effect without --few-shot; leave it out"),
         (("--few-shot", "shots.jsonl"), "add --n-few-shot N"),
         (("--n-few-shot", "-1", "--few-shot", "shots.jsonl"), "give 0 (no examples) or more"),
         (

@@ -128,10 +128,7 @@ def _try_listener(listener: Listener, event: Event) -> None:
 
 def _killed_error(status: int) -> RunKilled:
     if status == -signal.SIGKILL:
-        return RunKilled(
-            "the run's process was killed, as the system does when memory runs out; a smaller model, or fewer "
-            "--workers, may need less"
-        )
+        return RunKilled("the run's process was killed, as the system does when memory runs out; check the free memory")
     return RunKilled(f"the run's process ended without a result (exit status {status})")
 
 

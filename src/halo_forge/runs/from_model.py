@@ -145,7 +145,7 @@ class FromModel:
                 f"--greedy is temperature 0, and problem '{not_greedy.id}' has a temperature of "
                 f"{not_greedy.sampling.temperature:g} of its own; leave --greedy out, or take it out of the file"
             )
-        if custom:
+        if custom and not callable(self._spec.model):  # a function does its own sampling
             self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
 
     def check(self) -> JSONObject:

@@ -191,7 +191,8 @@ def _sample_results_output(spec: RunSpec, result: Path) -> Output:
 
 def _has_our_verdicts(file: Path) -> bool:
     """Other harnesses write the same keys, but word a failure differently."""
-    return all("passed" in line and _OUR_VERDICT.match(line["result"]) for line in map(decode_line, read_lines(file)))
+    lines = (decode_line(raw) for raw in read_lines(file) if raw.strip())
+    return all("passed" in line and _OUR_VERDICT.match(line["result"]) for line in lines)
 
 
 def to_human_eval(verdict: Verdict) -> JSONObject:

@@ -158,7 +158,8 @@ class Workload:
 
     def _cost(self, prompt_tokens: int | None, completion_tokens: int | None, samples: int) -> float | None:
         prices, agent = self.spec.prices, self.agent
-        bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))]
+        written = prompt_tokens if prices and (prices.cache_write or 0) > prices.prompt else None  # the worst case
+        bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens, cache_write=written))]
         if agent is not None and agent.max_cost is not None:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)

@@ -83,7 +83,8 @@ def deliver(
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; {how_to_judge_again(result, ())}"))
     if failure is not None:
-        listener(Note(f"generating stopped early: {failure}; {advice}"))
+        remedy = "" if "--fresh" in failure else f"; {advice}"  # a run that has to start over can't be resumed
+        listener(Note(f"generating stopped early: {failure}{remedy}"))
     if result.total_unscored:
         scope = Scope({problem.id for problem in problems.problems}, result.setting("samples"))
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))
@@ -120,8 +121,9 @@ def publish(
     """Write the `lines` of ``--results-jsonl``, log to the trackers and write the report, each only if requested."""
     path = Path(result.path)
     if outputs.sample_results is not None:
-        texts = (json.dumps(line, default=str) + "\n" for line in lines)  # a row of Parquet may have a date
-        atomic_write(outputs.sample_results, map(str.encode, texts))
+        texts = (json.dumps(line, default=str) for line in lines)  # a row of Parquet may have a date
+        without_nan = (json.loads(text, parse_constant=lambda _: None) for text in texts)
+        atomic_write(outputs.sample_results, (f"{json.dumps(line)}\n".encode() for line in without_nan))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
     if trackers and (result.total_missing or result.total_unscored):
         listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))

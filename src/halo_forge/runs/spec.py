@@ -14,6 +14,7 @@ import inspect
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import fields
+from os.path import expanduser
 from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import AfterValidator, field_validator, model_validator
@@ -228,7 +229,7 @@ class RunSettings(ScoreSettings, frozen=True):
         if "" in self.stop:
             raise UserError("--stop must not be empty")
         if self.few_shot is None and self.n_few_shot:
-            raise UserError(f"--n-few-shot {self.n_few_shot} needs examples; leave it out, or add --few-shot FILE")
+            raise UserError(f"--n-few-shot {self.n_few_shot} has no effect without --few-shot; leave it out")
         if self.few_shot is not None and self.protocol is not None:
             raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
         if self.few_shot is not None and self.n_few_shot is None:
@@ -286,8 +287,6 @@ class RunSettings(ScoreSettings, frozen=True):
     def _given_sampling(self) -> dict[str, Any]:
         names = {field.name for field in fields(SamplingSettings)}.difference(_CONVERTED_FIELDS)
         given = {name: value for name, value in self.given().items() if name in names}
-        if self.request_field:
-            given["request_fields"] = self.request_field
         return given | ({"temperature": 0.0} if self.greedy else {})
 
     def sampling_settings(self) -> SamplingSettings:
@@ -300,6 +299,7 @@ class RunSettings(ScoreSettings, frozen=True):
         defaults = {name: getattr(harness, name) for name in names}
         if self.is_agent:
             defaults["max_tokens"] = AGENT_MAX_TOKENS
+        defaults["request_fields"] = self.request_field or None
         tries = self.max_tries if self.max_tries > 1 else None
         return SamplingSettings(**defaults | self._given_sampling(), protocol=harness, tries=tries)
 
@@ -390,7 +390,8 @@ class RunSpec(RunSettings, frozen=True):
         """The files that the run may read."""
         agent_files = (self.agent_config, self.agent_program)
         named = (self.prompts, self.only, self.few_shot, *agent_files, self.model, self.samples_file)
-        return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)]
+        server_lists = [expanduser(name[1:]) for name in map(str, (self.model, self.cluster)) if name.startswith("@")]
+        return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)] + server_lists
 
 
 class TrainingRunSpec(RunSpec, frozen=True):

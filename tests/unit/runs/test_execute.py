@@ -159,7 +159,7 @@ def test_a_failing_model_leaves_a_result_with_missing_samples(monkeypatch: pytes
     assert (passes(result)["a"], result.missing) == ((2, 0), 2)
     failure = "the script has no answer for problem 'b'; add one and start over (--fresh)"
     assert events.notes[1:] == [
-        f"generating stopped early: {failure}; {RESUME}",
+        f"generating stopped early: {failure}",
         "not logged to mlflow, wandb: the result is not complete",
     ]
     assert (Path("r.generated.jsonl").exists(), Path("r.tries").exists()) == (True, False)

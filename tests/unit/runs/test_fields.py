@@ -147,7 +147,7 @@ def test_a_range_includes_its_ends() -> None:
         ({"tries": 2, "prompt_style": "completion"}, "--tries needs a chat, and --prompt-style completion uses"),
         ({"tries": 2, "protocol": "evalplus"}, "--tries needs a chat, and --protocol evalplus uses"),
         ({"feedback": "full", "protocol": "evalplus"}, "--feedback needs a chat, and --protocol evalplus uses"),
-        ({"agent": True, "n_few_shot": 2}, "--n-few-shot 2 needs examples; leave it out, or add --few-shot"),
+        ({"agent": True, "n_few_shot": 2}, "--n-few-shot 2 has no effect without --few-shot; leave it out"),
         ({"protocol": "evalplus", "samples": 2}, "--protocol evalplus is greedy, so all samples"),
         ({"agent": False, "max_steps": 1}, "--max-steps is for an agent, so it can't be combined with --no-agent"),
         ({"agent": True, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --agent out"),

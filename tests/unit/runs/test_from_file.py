@@ -257,6 +257,12 @@ def test_a_date_in_a_table_of_samples_becomes_text_in_their_results() -> None:
     assert [(line["day"], line["passed"]) for line in read_lines("s_results.jsonl")] == [("2025-01-31", True)]
 
 
+def test_a_nan_in_a_table_of_samples_becomes_null_in_their_results() -> None:
+    pyarrow.parquet.write_table(pyarrow.Table.from_pylist([SAMPLES[1] | {"logprobs": [float("nan")]}]), "s.parquet")
+    run(samples_file="s.parquet", results_jsonl=True)
+    assert read_lines("s_results.jsonl")[0]["logprobs"] == [None]
+
+
 def test_a_shard_that_has_lost_all_its_samples_has_changed() -> None:
     run(samples_file="s.jsonl", shard="1/2")
     write_lines("s.jsonl", SAMPLES[:1])

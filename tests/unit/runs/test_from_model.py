@@ -222,6 +222,12 @@ def test_long_context_problems_that_do_not_fit_are_left_out(
     assert refusal(run) == "no problem of p fits the context of 999 tokens; give a longer context"
 
 
+def test_a_function_gets_no_note_on_sampling_settings() -> None:
+    write_problems("a", max_tokens=2)
+    _, events = run(model=lambda messages: "")
+    assert not any("sampling settings" in note for note in events.notes)
+
+
 def test_the_warnings_of_the_plan_and_own_sampling_settings_are_announced(engine: FakeEngine) -> None:
     write_lines("p.jsonl", [problem("a", max_tokens=2, solution="echo ok # long"), problem("b")])
     _, events = run()

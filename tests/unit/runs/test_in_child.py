@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import signal
 import threading
 
 import pytest
 
-from halo_forge.runs.child import call_in_child, execute_in_child
+from halo_forge.runs.child import _killed_error, call_in_child, execute_in_child
 from halo_forge.types.events import Event, Finished, Progress
 from support.running import NO_CODE, RIGHT, Events, passes, spec
 
@@ -18,6 +19,10 @@ def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() ->
     run_spec = spec(model=lambda messages: RIGHT if "ok, a." in messages[0]["content"] else NO_CODE, samples=1)
     result = execute_in_child(run_spec, events, threading.Event())
     assert (passes(result), events.of(Finished)) == ({"a": (1, 1), "b": (1, 0)}, [Finished(result)])
+
+
+def test_the_advice_for_a_killed_process_fits_every_task() -> None:
+    assert str(_killed_error(-signal.SIGKILL)).endswith("when memory runs out; check the free memory")
 
 
 def test_a_listener_that_keeps_failing_lets_the_run_stop_in_order() -> None:

@@ -102,7 +102,7 @@ def test_a_folder_has_to_be_writable(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_results_of_each_sample_replace_only_their_like() -> None:
     file = Path("s_results.jsonl")
-    for content in ("", '{"result": "passed", "passed": true}', '{"result": "failed: no_code", "passed": false}'):
+    for content in ("", '{"result": "passed", "passed": true}\n\n', '{"result": "failed: no_code", "passed": false}'):
         file.write_text(content)
         assert declared(samples_file="s.jsonl.gz", results_jsonl=True).sample_results == file
     for content in ("text", "[]", '{"result": 1}', '{"result": "failed: name x is not defined", "passed": false}'):

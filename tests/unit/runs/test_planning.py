@@ -92,6 +92,13 @@ def test_each_step_of_an_episode_may_fill_the_context() -> None:
     assert bounds(plan_of(workload(solver=AGENT, samples=1), None, STORED)) == (0, 0, 0)
 
 
+@pytest.mark.parametrize(("cache_write", "price"), [(None, 2), (1, 2), (4, 4)])
+def test_the_cost_assumes_the_higher_price_of_a_prompt(cache_write: float | None, price: float) -> None:
+    planned = plan_of(workload(price_in=2, price_out=0, price_cache_write=cache_write), 1000, STORED)
+    assert planned.prompt_tokens
+    assert planned.cost == pytest.approx(planned.prompt_tokens * price / 1e6)
+
+
 @pytest.mark.parametrize(("max_cost", "context", "cost"), [(0.5, 1000, 1.5), (9, 1000, 9.9), (9, None, 27)])
 def test_the_cost_is_the_lower_of_the_tokens_and_the_cost_limits(max_cost: float, context: int, cost: float) -> None:
     work = workload(solver=replace(AGENT, max_cost=max_cost), price_in=1000, price_out=2000)

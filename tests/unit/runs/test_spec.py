@@ -45,6 +45,11 @@ def test_the_user_comes_before_the_protocol_and_that_before_the_defaults() -> No
     assert (found.top_p, found.temperature, found.max_tokens, given.samples_each) == (0.5, 0.0, 768, 1)
     assert given.chosen_sampling() == {"top_p": "--top-p", "seed": "--seed"}
     assert spec(greedy=True).chosen_sampling() == {"temperature": "--greedy"}
+    assert spec(request_field=["a=1"]).chosen_sampling() == {}
+
+
+def test_a_list_of_servers_is_an_input() -> None:
+    assert {"models.txt", f"{Path.home()}/judges.txt"} <= set(spec(model="@models.txt", cluster="@~/judges.txt").inputs)
 
 
 @pytest.mark.parametrize(
