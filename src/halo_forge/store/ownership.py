@@ -72,15 +72,16 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
     ``None`` stands for an option that was not given. A text that names no file, such as a hub id, is ignored.
     """
     inputs = {_real(name): str(name) for name in reads if name and (isinstance(name, Path) or os.path.exists(name))}
-    declared: dict[Path, Output] = {}
-    for output in filter(None, writes):
+    outputs = list(filter(None, writes))
+    declared = {_real(output.path): output for output in reversed(outputs)}  # the first of each path
+    for output in outputs:
         real_path, shown = _real(output.path), quote_path(str(output.path))
         advice = output.advice or f"choose another {output.option}"
         for path, name in inputs.items():
             if path == real_path or (output.is_folder and path.is_relative_to(real_path)):
                 raise StoreError(f"{output.option} would replace {quote_path(name)}, which is an input; {advice}")
 
-        if (other := declared.setdefault(real_path, output)) is not output:
+        if (other := declared[real_path]) is not output:
             raise StoreError(f"{output.option} and {other.option} would both write {shown}; {advice}")
         for outer in filter(None, map(declared.get, real_path.parents)):
             if not outer.is_folder:

@@ -62,8 +62,9 @@ def test_an_input_is_never_an_output_however_it_is_spelt() -> None:
 def test_an_output_is_not_inside_a_file_that_is_still_to_be_written() -> None:
     page = Output(Path("qwen2.5/html/x.html"), lambda path: True, "--html")
     declare(reads=[], writes=[ours("qwen2.5", is_folder=True), page])
-    with pytest.raises(StoreError, match=r"x\.html would be inside the file qwen2\.5; choose another --html"):
-        declare(reads=[], writes=[ours("qwen2.5"), page])
+    for writes in ([ours("qwen2.5"), page], [page, ours("qwen2.5")]):
+        with pytest.raises(StoreError, match=r"x\.html would be inside the file qwen2\.5; choose another --html"):
+            declare(reads=[], writes=writes)
 
 
 def test_only_declared_files_are_set_aside() -> None:
