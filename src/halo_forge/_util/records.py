@@ -22,7 +22,7 @@ class Item:
         has_nan: whether the line, or the whole list, has a NaN or Infinity, which Python writes but JSON forbids.
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
         has_decimal_commas: whether the row is from a CSV file whose numbers may be written like ``2,5`` for 2.5.
-        columns: all columns of a spreadsheet, also those that are empty in this row.
+        columns: all columns of a spreadsheet or a table, also those that are empty in this row.
         size: roughly how many bytes it takes in the file; 0 in formats that are read as a whole.
     """
 

@@ -38,7 +38,7 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
             for start in range(0, batch.num_rows, rows_per_slice):
                 for row in batch.slice(start, rows_per_slice).to_pylist():
                     number += 1
-                    yield Record(number, without_null(row), unit="row", size=row_bytes)
+                    yield Record(number, without_null(row), unit="row", columns=list(row), size=row_bytes)
     except (pyarrow.ArrowException, OSError) as error:
         raise source.invalid(f"the table is cut off or damaged ({first_line(error)}); fetch or save it again") from None
 

@@ -289,7 +289,7 @@ def read_problem(record: Record, form: Format, source: Source) -> Problem:
     if isinstance(suffix := record.data.get("suffix"), str) and suffix and "suffix" not in form.keys:
         what = "'suffix' makes this a fill-in-the-middle problem, which needs halo-forge's own keys or HumanEval's"
         raise source.invalid(f"{what}; if the key means something else, rename it", record)
-    if "suffix" in form.keys and "suffix" in record.columns:  # in a table, either side of a gap may be empty
+    if record.is_text and "suffix" in form.keys and "suffix" in record.columns:  # a cell beside a gap may be empty
         before_gap = "prefix" if "prefix" in record.columns and "prompt" not in record.data else "prompt"
         record = replace(record, data={"suffix": ""} | ({before_gap: ""} if suffix else {}) | record.data)
     if new_key_by_old := form.renamed(record.data):

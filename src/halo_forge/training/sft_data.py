@@ -141,6 +141,7 @@ class TextsRecord(StrictRecord):
 class ConversationRecord(StrictRecord):
     """A line with a conversation."""
 
+    system: Characters | None = None
     messages: list[MessageRecord]
     tools: Annotated[list[_Object] | None, BeforeValidator(lambda tools: parse_if_json(tools) or None)] = None
 
@@ -328,17 +329,18 @@ class _Reader:
             if message.tool_calls and not data.tools:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
                 raise UnreadableRow(f"{what}; add the definitions that the model is to get in its prompt")
-        messages = [message.for_template() for message in data.messages]
+        system = [] if data.system is None else [MessageRecord(role="system", content=data.system)]
+        messages = [message.for_template() for message in system + data.messages]
         for earlier in messages[:-1]:
             if earlier["role"] == "assistant":  # the template adds its end token
                 earlier["content"] = without_end(self.tokenizer, earlier["content"])
-        answers = _answer_positions(data.messages)
-        conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
+        answers = _answer_positions(system + data.messages, len(system))
+        conversation = Conversation(messages, data.tools or (), answers, self.source.at(record), len(system))
         encoded = encode_conversation(self.tokenizer, conversation)
         return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
 
 
-def _answer_positions(messages: list[MessageRecord]) -> list[int]:
+def _answer_positions(messages: list[MessageRecord], added: int) -> list[int]:
     answers = [position for position, message in enumerate(messages) if message.role == "assistant" and position > 0]
     if not answers:
         what = "no message is an answer (an assistant message after another one)"
@@ -346,5 +348,5 @@ def _answer_positions(messages: list[MessageRecord]) -> list[int]:
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
         if not (messages[position].content.strip() or messages[position].tool_calls):
-            raise _UnusableRow(f"'messages[{position}].content' is empty, where an answer is to be learned; fill it")
+            raise _UnusableRow(f"'messages[{position - added}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

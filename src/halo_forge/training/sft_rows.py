@@ -32,6 +32,7 @@ _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
+_INSIDE_WORD = re.compile(r"[\w.-]", re.ASCII)  # 4 is not the last word of 14, 0.4 or -4
 
 NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
@@ -60,7 +61,7 @@ class Row:
     """A row whose columns may have any letter case.
 
     Attributes:
-        names: all columns in lower case, also the empty ones. Those of a spreadsheet are in its `header`.
+        names: all columns in lower case, also the empty ones. Those of a table are in its `header`.
         unread: the columns that have a value and have not been used so far, by their names in lower case.
     """
 
@@ -166,9 +167,8 @@ class Row:
     def _conversation(self, turns: list[Any]) -> JSONObject:
         messages = list(map(_message, turns))
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
-        if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
-            messages.insert(0, {"role": "system", "content": self._take(names[0])})
-        return {"messages": messages, "tools": self._take("tools")}
+        system = None if has_system else next(map(self._take, self._present(_SYSTEM_PROMPTS)), None)
+        return {"system": system, "messages": messages, "tools": self._take("tools")}
 
 
 def has_answers(column: str) -> bool:
@@ -215,11 +215,12 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
 
 
 def _is_answered_in(text: str, answer: str) -> bool:
-    """Whether a text includes its answer. A short one may be in the question by chance, so it has to end the text."""
+    """Whether a text includes its answer. A short one may be there by chance, so it has to be the last words."""
     if not answer or answer not in text:
         return False
-    rest = text[text.rfind(answer) + len(answer) :].lstrip(".`\n ")  # a full stop or a fence may close it
-    return len(answer) > _SHORT_ANSWER or _SPECIAL_TOKENS.fullmatch(rest) is not None
+    before, _, after = text.rpartition(answer)
+    is_last = _SPECIAL_TOKENS.fullmatch(after.lstrip(".`\n ")) is not None  # a full stop or a fence may close it
+    return len(answer) > _SHORT_ANSWER or (is_last and not _INSIDE_WORD.match(before[-1:]))
 
 
 def _as_messages(value: object) -> list[Any]:

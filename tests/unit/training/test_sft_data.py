@@ -171,6 +171,8 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"input": "q", "output": "so: a", "solution": "a"}, [("[u:q]", "so: a|")]),
         ({"text": "q", "code": "a"}, [("[u:q]", "a|")]),
         ({"text": "4 / 2 + 2?", "answer": "4"}, [("[u:4 / 2 + 2?]", "4|")]),
+        ({"text": "-10 + 14", "answer": "4"}, [("[u:-10 + 14]", "4|")]),
+        ({"text": "10 * 0.4", "answer": "4"}, [("[u:10 * 0.4]", "4|")]),
         ({"text": "2 + 2? 4.</s>", "answer": "4"}, [("2", " + 2? 4.</s>|")]),
         ({"text": f"q {'a' * 21} why", "code": "a" * 21}, [("q", f" {'a' * 21} why|")]),
         ({"text": "q: x = 1", "code": "x = 1\n"}, [("q", ": x = 1|")]),
@@ -294,6 +296,13 @@ def test_a_question_without_its_answer_is_not_learned_as_a_text(file: Callable[.
         read(file(*lines))
 
 
+def test_a_null_answer_in_parquet_is_empty(tmp_path: Path) -> None:
+    rows = [{"text": "q", "code": "a"}, {"text": "q", "code": None}]
+    parquet.write_table(pyarrow.Table.from_pylist(rows), tmp_path / "a.parquet")
+    with pytest.raises(SampleFileError, match="'completion' is empty"):
+        read(str(tmp_path / "a.parquet"))
+
+
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
     assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
@@ -388,6 +397,9 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": calling(), "tools": TOOLS}, "the model's chat template ignores tools"),
         ({"messages": "q"}, "'messages' must be a list of messages"),
         ({**PAIR, "conversation": 7}, "'conversation' must be a list of messages; to use other columns, give --"),
+        ({"messages": calling(), "system": "s"}, "'messages[1]' has tool calls, and 'tools' is missing"),
+        ({"messages": [MESSAGE, {"role": "assistant"}], "system": "s"}, "'messages[1].content' is missing"),
+        ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),

@@ -200,7 +200,7 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
         raise source.invalid("a problem, not an answer to one; name a file of samples", record)
     problem = _problem_id(id_key, record, source)
     key = _first_present_key(data, TEXT_KEYS)
-    if key is None and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
+    if key is None and record.is_text and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
         data = {**data, key: ""}  # an empty cell: the model wrote nothing
     if key is None:
         raise source.invalid("neither 'solution' nor 'completion'; add the one that holds the code", record)
