@@ -18,12 +18,13 @@ from halo_forge.training import plan as plans
 from halo_forge.training.job import Speeds
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.raft.preview import Setup, _duration_notes, preview
-from halo_forge.training.spec import FullSpec
+from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preview
+from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.trial import Trial
 from halo_forge.types.events import ignore
+from halo_forge.types.plan import EnginePlan
 from support.comparing import write_result
-from support.running import Events
+from support.running import Events, refusal
 from unit.training.test_agent import instance
 
 
@@ -38,6 +39,29 @@ def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
     (greedy,), (sampled,) = (preview(set_up(tmp_path, greedy_test=wish)).precision for wish in (None, False))
     assert greedy.smallest_difference == smallest_difference(greedy.problems, 1)
     assert sampled.smallest_difference == smallest_difference(sampled.problems, 8)
+
+
+@pytest.fixture
+def without_weights(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: (None, EnginePlan("auto"), []))
+
+
+@pytest.mark.usefixtures("without_weights")
+def test_a_dry_run_does_not_count_the_steps_of_a_trained_cycle(tmp_path: Path) -> None:
+    setup = set_up(tmp_path, batch_size=1024)
+    assert "even if every sample is right" in refusal(dry_run_preview, setup)
+    setup.paths.cycle(1).root.mkdir()
+    setup.paths.cycle(1).figures.touch()
+    assert dry_run_preview(setup).runs
+
+
+def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    demo = load_problems("demo-train")
+    faulty = replace(demo, problems=tuple(replace(problem, fault="no tests") for problem in demo.problems))
+    monkeypatch.setattr(execute, "load_problems", lambda *_, **__: faulty)
+    assert "no training problem can be judged" in refusal(
+        execute._choose_problems, RaftSpec(model="m", prompts="p"), ignore
+    )
 
 
 def test_a_group_is_one_observation(tmp_path: Path) -> None:

@@ -307,6 +307,8 @@ def _choose_problems(spec: _Spec, listener: Listener) -> _Problems:
     parts = Split(parts.train, dev, without_faults(test, "the test set", listener))
     if test and not parts.test:
         raise UserError(f"--prompts {name}: no test problem can be judged; see why with halo-forge data check")
+    if all(problem.fault is not None for problem in parts.train):
+        raise UserError("no training problem can be judged; see why with halo-forge data check")
 
     reject_infilling_problems((*parts.train, *parts.dev, *parts.test), "training")
     if {problem.hash for problem in parts.train} & {problem.hash for problem in parts.test}:

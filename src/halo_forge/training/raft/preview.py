@@ -213,7 +213,8 @@ def dry_run_preview(setup: Setup) -> DryRun:
             raise ModelError(f"--teacher, asked with the student's prompts: {for_teacher(str(error))}") from None
         downloads += missing
     check_writable(paths.root, str(paths.root))
-    check_enough_steps(plan)
+    if fresh or not paths.cycle(1).figures.exists():  # as in `preflight`
+        check_enough_steps(plan)
     notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
     if base is not None:
         setup = replace(setup, plan=replace(plan, base=base))
