@@ -14,6 +14,7 @@ pytest.importorskip("trl", reason="training is not installed (trl)")
 
 import peft
 import torch
+import transformers
 
 from halo_forge.errors import ModelError, TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
@@ -29,6 +30,7 @@ from halo_forge.training.enums import Layers
 from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
 from halo_forge.training.trainer import lora_trainer
+from halo_forge.training.trainer.layers import with_new_adapter
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
 from support.converter import llama_cpp_folder
 from support.families import FAMILIES, write_family
@@ -144,6 +146,13 @@ def test_only_the_chosen_layers_change(
         if not torch.equal(before[name], after[name])
     }
     assert owners == changed
+
+
+def test_vision_layers_inside_the_decoder_get_no_adapter() -> None:
+    sizes = {"hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    base = transformers.GitForCausalLM(transformers.GitConfig(vision_config=sizes, **sizes))
+    modules = with_new_adapter(base, ONE_STEP).model.targeted_module_names
+    assert {name.split(".")[1] for name in modules} == {"encoder"}
 
 
 def test_experts_share_the_rank(mixture: Path, tmp_path: Path) -> None:
