@@ -37,6 +37,7 @@ PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
 _STOPPED_IN_LATER_TRY = f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"
 _BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
+_Source = FromModel | FromFile
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
 
@@ -71,11 +72,12 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
 
         counts = Counts(source.total, scope=source.judgeable if isinstance(source, FromModel) else source.scope)
         with resumption.open(counts.resumed, listener) as store:
-            settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = quotas is not None or _is_whole_run(store, source.scope, listener)
             has_unjudged = quotas is not None or counts.already_judged < counts.total
+            if has_unjudged:
+                add_sandbox(store, judging.sandbox.tier.value, listener)
             if has_unjudged or spec.max_tries > 1:
-                run = _run_section(spec, judging, settings, source.description(store))
+                run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store, enabled=spec.hardware_metrics and has_unjudged)
             failure = None
@@ -101,7 +103,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 problems,
                 judged,
                 spec.ks,
-                _run_section(spec, judging, settings, source.description(store)),
+                _run_section(spec, judging, settings, source, store),
                 source.wanted,
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
@@ -147,9 +149,10 @@ def _draw_rounds(
                     raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
 
 
-def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, model: JSONObject) -> JSONObject:
+def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, source: _Source, store: RunStore) -> JSONObject:
     prompts = {"prompts": spec.prompts} if isinstance(spec.prompts, str) else {}
-    return {**judging.settings(settings, spec.ks), "model": model, **prompts}
+    run = judging.settings(settings, spec.ks, store.identity["sandbox"])
+    return {**run, "model": source.description(store), **prompts}
 
 
 @contextmanager

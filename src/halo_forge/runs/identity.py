@@ -115,13 +115,12 @@ def with_tiers(sandbox: JSONObject, tiers: Iterable[str]) -> JSONObject:
     return {**sandbox, **({"also": others} if others else {})}
 
 
-def add_sandbox(store: RunStore, tier: str, listener: Listener) -> JSONObject:
-    """Record that the run continues in the sandbox `tier`. Returns the ``sandbox`` setting for its result."""
+def add_sandbox(store: RunStore, tier: str, listener: Listener) -> None:
+    """Record that the sandbox `tier` is about to judge samples of the run."""
     stored = store.identity["sandbox"]
     if tier not in tiers_of(stored):
         listener(Note(f"note: the run was started in the {stored['tier']} sandbox, and resumes in the {tier} one"))
         store.update_identity({**store.identity, "sandbox": with_tiers(stored, [tier])})
-    return with_tiers({"tier": tier}, tiers_of(stored))
 
 
 def generation_settings(settings: JSONObject) -> JSONObject:

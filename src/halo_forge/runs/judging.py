@@ -19,7 +19,7 @@ from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, decode_session, encode_session
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
-from halo_forge.runs.identity import with_tiers
+from halo_forge.runs.identity import tiers_of, with_tiers
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
@@ -115,10 +115,12 @@ class Judging:
             **protocol,
         }
 
-    def settings(self, identity: JSONObject, ks: tuple[int, ...]) -> JSONObject:
+    def settings(self, identity: JSONObject, ks: tuple[int, ...], stored_sandbox: JSONObject) -> JSONObject:
         """The ``run`` section of the result file: the identity, and further details for readers."""
-        sandbox = with_tiers(identity["sandbox"], () if self.cluster is None else tuple(self.cluster.tiers))
-        sandbox["description"] = self.sandbox.description
+        tiers, sandbox = tiers_of(stored_sandbox), stored_sandbox
+        if self.sandbox.tier.value in tiers:  # otherwise this sandbox has judged nothing
+            sandbox = with_tiers({"tier": self.sandbox.tier.value, "description": self.sandbox.description}, tiers)
+        sandbox = with_tiers(sandbox, () if self.cluster is None else self.cluster.tiers)
         run: JSONObject = {**identity, "k": list(ks), "sandbox": sandbox, "workers": self.workers}
         if self.problems.revision is not None:
             run["problems"] = {**run["problems"], "source": self.problems.source, "revision": self.problems.revision}

@@ -18,6 +18,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.runs.counts import Counts
+from halo_forge.runs.identity import add_sandbox
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.store import JudgedSample, RunStore
 from halo_forge.types import Feedback, Prices, Problem, Sample, SampleKey, Turn, Verdict
@@ -84,6 +85,7 @@ class LaterTries:
         if counts.already_judged == counts.total:
             return None
         self.listener(Note(f"try {number}: for the {pluralise(len(failures), 'sample')} that failed"))
+        add_sandbox(self.store, self.judging.sandbox.tier.value, self.listener)
         missing = [key for key in sorted(failures) if key not in store.judged_keys and key not in store.waiting_keys]
         problems = {problem.id: problem for problem in self.judging.problems.problems}
         messages = self._feedback_messages([failures[key] for key in missing], problems)

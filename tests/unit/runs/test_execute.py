@@ -18,10 +18,12 @@ from halo_forge.results import load_results
 from halo_forge.runs import publish
 from halo_forge.runs.execute import execute
 from halo_forge.runs.identity import FORMAT, problem_hashes
+from halo_forge.sandbox.base import Tier
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.types import Prices
 from halo_forge.types.events import Done, Event, Finished, Planned, Progress, Waiting
 from halo_forge.version import __version__
+from support.machine import require_sandbox
 from support.running import (
     NO_CODE,
     RESUME,
@@ -163,6 +165,16 @@ def test_a_failing_model_leaves_a_result_with_missing_samples(monkeypatch: pytes
         "not logged to mlflow, wandb: the result is not complete",
     ]
     assert (Path("r.generated.jsonl").exists(), Path("r.tries").exists()) == (True, False)
+
+
+@pytest.mark.parametrize("tries", [1, 2])
+def test_a_sandbox_is_recorded_only_if_it_judges(tries: int) -> None:
+    require_sandbox(Tier.STRICT)
+    run(sandbox="strict", tries=tries)
+    assert run(sandbox="confined", tries=tries)[0].setting("sandbox") == {"tier": "strict"}
+    assert read_json("r.run.json")["sandbox"] == {"tier": "strict"}
+    result, _ = run(sandbox="confined", tries=tries + 1)
+    assert (result.setting("sandbox", "tier"), result.setting("sandbox", "also")) == ("confined", ["strict"])
 
 
 def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> None:

@@ -268,13 +268,13 @@ def test_only_settings_that_decide_texts_or_verdicts_differ(
 def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
     events = Events()
     with RunStore.open(FILES.result, {"model": MODEL, "sandbox": {"tier": "strict"}}) as store:
-        assert identity.add_sandbox(store, "strict", events) == {"tier": "strict"}
+        identity.add_sandbox(store, "strict", events)
         assert identity.load_time(store.identity) is None
         for omitted in (["seed"], ["seed", "top_p"]):
             identity.add_engine_version(store, "2", events)
             identity.add_to_model(store, {"devices": [asdict(Placement())], "load_time": 1.5})
             identity.add_to_model(store, {"omitted_settings": omitted})
-            assert identity.add_sandbox(store, "confined", events) == {"tier": "confined", "also": ["strict"]}
+            identity.add_sandbox(store, "confined", events)
     added = {"engine_version": "1, then 2", "load_time": 3, "omitted_settings": ["seed", "top_p"]}
     assert read_json("r.run.json") == {
         "model": MODEL | added | {"devices": [{"device": "CPU", "gpu_layers": None, "layers": None}]},
