@@ -128,10 +128,8 @@ def _try_listener(listener: Listener, event: Event) -> None:
 
 def _killed_error(status: int) -> RunKilled:
     if status == -signal.SIGKILL:
-        return RunKilled(
-            "the run's process was killed, as the system does when memory runs out; a smaller model, or fewer "
-            "--workers, may need less"
-        )
+        what = "the run's process was killed, as the system does when memory runs out"
+        return RunKilled(f"{what}; docs/guide/troubleshooting.md says what needs less")
     return RunKilled(f"the run's process ended without a result (exit status {status})")
 
 
