@@ -21,7 +21,7 @@ from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
 from halo_forge.rewards import code_reward, compute_score
 from halo_forge.training.exporting.data import export_data
-from halo_forge.training.exporting.samples import SampleIndex
+from halo_forge.training.exporting.samples import open_index
 from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import write_rows
@@ -152,7 +152,7 @@ def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine
     spec = ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl", format="kto")
     (source,) = load_sources(spec, print)
     (add, neg), dropped = source.problem_set.problems, Counter[str]()
-    with SampleIndex(tmp_path / "samples.sqlite", spec, dropped) as index:
+    with open_index(tmp_path / "samples.sqlite", spec, dropped) as index:
         index.add(source, {add.hash}, threading.Event())
         assert (index.select(neg), dropped["of a problem whose pass can be forged"]) == ([], 10)
 

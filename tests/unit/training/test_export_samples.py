@@ -1,12 +1,18 @@
 """Which samples `data export` can use, and how it writes them."""
 
+import resource
+from collections import Counter
+from pathlib import Path
+
 import pytest
 
+from halo_forge.errors import StoreError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
-from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable
+from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable, open_index
+from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
@@ -26,6 +32,16 @@ def test_answers_without_code_are_not_the_same_program() -> None:
     problem = Problem("p", "Print 1.", Language.PYTHON)
     texts = ("I cannot do that.", "Sorry, but no.", "Sorry, but no.")
     assert len({_program_digest(problem, Sample("p", 0, text)) for text in texts}) == 2
+
+
+def test_a_disk_without_room_for_an_empty_index_is_reported(tmp_path: Path) -> None:
+    spec, limits = ExportSpec(sources=["run.json"], output="x.jsonl"), resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
+    try:
+        with pytest.raises(StoreError, match="make room"), open_index(tmp_path / "index", spec, Counter()):
+            pass
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
 
 
 def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = PromptStyle.COMPLETION) -> str:

@@ -18,7 +18,7 @@ from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.inputs import read_ids
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
-from halo_forge.training.exporting.samples import SampleIndex
+from halo_forge.training.exporting.samples import open_index
 from halo_forge.training.exporting.sources import exportable_problems, load_sources
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
@@ -68,7 +68,7 @@ def _rows_of_results(
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         what = f"{untested} of {len(problems)} problems have no tests"
         listener(Note(f"warning: {what}, so any answer that compiles passes"))
-    with SampleIndex(folder / "samples.sqlite", spec, dropped) as index:
+    with open_index(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
         if index.without_finish_reason:

@@ -12,9 +12,9 @@ import sqlite3
 import threading
 from collections import Counter
 from collections.abc import Container, Iterator
-from dataclasses import dataclass, replace
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Self
 
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import ResultFileError, StoreError, quote_path, stop_if_cancelled
@@ -61,6 +61,7 @@ class SelectedSample:
     prompting: SamplingSettings
 
 
+@dataclass(slots=True)
 class SampleIndex:
     """The samples of some results, on disk and sorted by problem. Those that it leaves out are counted in `dropped`.
 
@@ -71,25 +72,14 @@ class SampleIndex:
         without_requests: the number of usable episodes of agent programs that an earlier version stored.
     """
 
-    def __init__(self, path: Path, spec: ExportSpec, dropped: Counter[str]) -> None:
-        self.without_finish_reason = 0
-        self.has_tools = False
-        self.has_context = False
-        self.without_requests = 0
-        self._path = path
-        self._spec = spec
-        self._dropped = dropped
-        self._prompting: list[SamplingSettings] = []  # by result
-        self._database = sqlite3.connect(path)
-
-    def __enter__(self) -> Self:
-        self._database.executescript(_SCHEMA)
-        return self
-
-    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        self._database.close()
-        if isinstance(error, sqlite3.OperationalError):
-            raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
+    _database: sqlite3.Connection
+    _spec: ExportSpec
+    _dropped: Counter[str]
+    _prompting: list[SamplingSettings] = field(default_factory=list)  # by result
+    without_finish_reason: int = 0
+    has_tools: bool = False
+    has_context: bool = False
+    without_requests: int = 0
 
     def add(self, source: ResultSource, allowed_hashes: Container[str], cancel: threading.Event) -> None:
         """Add all tries of a result's samples. Raises `ResultFileError` if they differ from its counts."""
@@ -179,6 +169,17 @@ class SampleIndex:
         rows = self._database.execute(_TRIES_SQL, [problem.hash, result, index, attempt])
         *_, (history, _) = with_histories((number, pickle.loads(data)) for number, data in rows)
         return history
+
+
+@contextmanager
+def open_index(path: Path, spec: ExportSpec, dropped: Counter[str]) -> Iterator[SampleIndex]:
+    """An empty index in the new file `path`. Raises `StoreError` if the disk is full."""
+    try:
+        with closing(sqlite3.connect(path)) as database:
+            database.executescript(_SCHEMA)
+            yield SampleIndex(database, spec, dropped)
+    except sqlite3.OperationalError as error:
+        raise StoreError(f"cannot write {path}: {error}; make room, or choose another --output") from error
 
 
 def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_format: str) -> str | None:
