@@ -11,7 +11,6 @@ import hashlib
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import chain, repeat
 
 from halo_forge.errors import ProblemFileError, pluralise
 from halo_forge.problems.fingerprints import Fingerprint, is_commit, matches, normalised
@@ -55,12 +54,11 @@ def split(problems: Sequence[Problem], seed: int, *, dev: float = 0.1, test: flo
 def _split_by_concept(problems: Sequence[Problem], seed: int, dev: float, test: float) -> dict[str, str]:
     concept_sizes = Counter(map(concept, problems))
     shuffled = sorted(concept_sizes, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
-    remaining = {"test": round(test * len(problems)), "dev": round(dev * len(problems))}
+    remaining = {"test": round(test * len(problems)), "dev": round(dev * len(problems)), "train": len(problems)}
     part_of: dict[str, str] = {}
     for name in shuffled:
-        part = next((part for part, size in remaining.items() if concept_sizes[name] <= size), "train")
-        if part != "train":
-            remaining[part] -= concept_sizes[name]
+        part = next(part for part, size in remaining.items() if concept_sizes[name] <= size)
+        remaining[part] -= concept_sizes[name]
         part_of[name] = part
     return part_of
 
@@ -72,8 +70,8 @@ def _split_by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[
         newest_first.setdefault(problem.metadata["repository"], []).append(concept(problem))
     part_of: dict[str, str] = {}
     for names in newest_first.values():
-        held_out = ["test"] * round(test * len(names)) + ["dev"] * round(dev * len(names))
-        part_of.update(zip(names, chain(held_out, repeat("train")), strict=False))
+        parts = ["test"] * round(test * len(names)) + ["dev"] * round(dev * len(names)) + ["train"] * len(names)
+        part_of.update(zip(names, parts, strict=False))
     return part_of
 
 
