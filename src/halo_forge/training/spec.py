@@ -6,8 +6,9 @@ and the ``…Spec`` below it adds the model and the data. Validation opens no fi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
+from functools import partial
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_validator, model_validator
@@ -39,10 +40,7 @@ _NOT_PASSED_TO_PHASES = (
 )
 WEIGHT_TYPES = ("f32", "f16", "bf16", "q8_0")
 
-
-def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
-    """A validator that refuses a value unless `is_allowed`, with a message such as ``--cycles 0: give 1 or more``."""
-    return allowed(is_allowed, advice, fault=None)
+_must = partial(allowed, fault=None)  # its messages read like "--cycles 0: give 1 or more"
 
 
 def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
