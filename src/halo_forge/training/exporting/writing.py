@@ -6,8 +6,7 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -44,14 +43,11 @@ def data_output(path: Path) -> Output:
     return Output(path, lambda path: True)
 
 
-@contextmanager
-def staging_folder(output: Path) -> Iterator[Path]:
+def staging_folder(output: Path) -> tempfile.TemporaryDirectory[str]:
     """A temporary folder near `output`. The system's temp directory may be too small, or in memory."""
     existing = next(parent for parent in output.absolute().parents if os.path.exists(parent))
     with files.store_errors(output):
-        folder = tempfile.TemporaryDirectory(prefix=".export-", dir=existing)
-    with folder as name:
-        yield Path(name)
+        return tempfile.TemporaryDirectory(prefix=".export-", dir=existing)
 
 
 def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Listener) -> int:
