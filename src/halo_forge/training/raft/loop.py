@@ -309,36 +309,33 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
         TrainingError: a training was refused or failed.
         Cancelled: the run was stopped.
     """
-    plan, paths, progress = cycles.plan, cycles.paths, cycles.trainer.progress
+    plan, paths = cycles.plan, cycles.paths
     # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
     # call has to be noticed before the teacher is paid.
     is_teacher_first = plan.teacher is not None and cycles.runner.as_gguf is None
     if is_teacher_first:
         cycles.draw(1)
     if plan.test:
-        progress.phase("baseline: the test problems")
-        _evaluate(cycles, plan.base, "test", paths.baseline)
+        _evaluate(cycles, "baseline: the test problems", plan.base, "test", paths.baseline)
     if plan.dev and not plan.is_of_earlier_release:
-        progress.phase("baseline: the dev problems")
-        _evaluate(cycles, plan.base, "dev", paths.base_dev)
+        _evaluate(cycles, "baseline: the dev problems", plan.base, "dev", paths.base_dev)
 
     for number in range(1, plan.cycles + 1):
         if number > 1 or not is_teacher_first:
             cycles.draw(number)
         cycles.train(number)
         if plan.dev:
-            progress.phase(f"cycle {number} of {plan.cycles}: the dev problems")
-            _evaluate(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
+            title = f"cycle {number} of {plan.cycles}: the dev problems"
+            _evaluate(cycles, title, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
         chosen = choose(cycles, up_to=number)
         cycles.keep_merged({chosen, number}, up_to=number)  # the next cycle samples the newest
     cycles.keep_merged({chosen}, up_to=plan.cycles)
     if plan.test:
-        progress.phase(f"final: the test problems, with the model of cycle {chosen}")
-        _evaluate(cycles, paths.cycle(chosen).final_model, "test", paths.final)
+        title = f"final: the test problems, with the model of cycle {chosen}"
+        _evaluate(cycles, title, paths.cycle(chosen).final_model, "test", paths.final)
         if plan.control is not None:
             cycles.run_sham(chosen)
-            progress.phase("sham: the test problems")
-            _evaluate(cycles, paths.sham.final_model, "test", paths.sham_result)
+            _evaluate(cycles, "sham: the test problems", paths.sham.final_model, "test", paths.sham_result)
     _run_further_tests(cycles, chosen)
     if cycles.merged is KeepMerged.CHOSEN and done_marker.is_complete(paths.sham.root):
         drop_merged_weights(paths.sham)
@@ -374,7 +371,8 @@ def choose(cycles: Cycles, up_to: int) -> int:
     return max(range(1, up_to + 1), key=rank)
 
 
-def _evaluate(cycles: Cycles, model: Path, part: str, output: Path) -> None:
+def _evaluate(cycles: Cycles, title: str, model: Path, part: str, output: Path) -> None:
+    cycles.trainer.progress.phase(title)
     plan = cycles.plan
     prompts = plan.prompts if part == "test" else plan.trained_on
     ids, seed = cycles.paths.ids(part), plan.seed_of(0)  # every evaluation has the same seed
