@@ -217,8 +217,7 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     others = {}
     learned_afterwards = [*learned, *map(Fingerprint.of, parts.train)] if problems.others else []
     for name, other in problems.others.items():
-        kept = not_learned(other.problems, learned_afterwards, f"--also-test {name}", listener)
-        others[name] = other.only([problem.id for problem in kept])
+        others[name] = other.keeping(not_learned(other.problems, learned_afterwards, f"--also-test {name}", listener))
     return replace(problems, parts=parts, others=others)
 
 
