@@ -115,7 +115,7 @@ def test_a_training_set_loses_the_problems_of_its_test_split(tmp_path: Path, mon
 
 
 def test_problems_that_cannot_be_judged_are_not_held_out(tmp_path: Path) -> None:
-    outputs = dict.fromkeys("abc", "1") | dict.fromkeys("defghijk", "\ud800")
+    outputs = dict.fromkeys("abcf", "1") | dict.fromkeys("deghijk", "\ud800")
     rows = [{"id": word, "prompt": f"Print {word}.", "expected_output": text} for word, text in outputs.items()]
     (tmp_path / "p.jsonl").write_text("\n".join(map(json.dumps, rows)))
     spec, events = FullSpec(model="m", prompts=tmp_path / "p.jsonl", dev_share=0.4, test_share=0.4), list[Event]()
