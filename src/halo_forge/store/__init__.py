@@ -23,14 +23,7 @@ store does not know which samples a run needs or what its result contains.
 """
 
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import (
-    GeneratedSample,
-    JudgedSample,
-    PhaseSpans,
-    Times,
-    phase_spans,
-    read_samples_file,
-)
+from halo_forge.store.lines import GeneratedSample, JudgedSample, PhaseSpans, Times, phase_spans, read_samples_file
 from halo_forge.store.resume import Scope
 from halo_forge.store.run import RunStore
 

@@ -13,12 +13,7 @@ from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError
 from halo_forge.results.result_file import is_comparison
 from halo_forge.runs.fields import parse_ks, parse_metrics
-from halo_forge.runs.outputs import (
-    file_or_in_folder,
-    page_output,
-    validate_figures_folder,
-    write_file,
-)
+from halo_forge.runs.outputs import file_or_in_folder, page_output, validate_figures_folder, write_file
 from halo_forge.store.files import RunFiles
 from halo_forge.store.ownership import Output, declare, read_document
 

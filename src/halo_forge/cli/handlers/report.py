@@ -27,13 +27,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
 from halo_forge.results.unfinished import files_of_run, state_of
 from halo_forge.runs.fields import parse_ks
-from halo_forge.runs.outputs import (
-    check_writable,
-    page_output,
-    safe_name,
-    validate_figures_folder,
-    write_file,
-)
+from halo_forge.runs.outputs import check_writable, page_output, safe_name, validate_figures_folder, write_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, read_document
 from halo_forge.training.outputs import raft_outputs
