@@ -93,8 +93,8 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if outcome is Outcome.OUTPUT_LIMIT:
         yield "the program printed too much", "see in a few samples what they print"
     line = _first_reason(verdict.detail)
-    if line.startswith("ModuleNotFoundError") and (problem.is_long_context or problem.instance is not None):
-        return  # these problems bring all the modules that a right answer needs
+    if line.startswith("ModuleNotFoundError") and problem.has_all_packages:
+        return
     if outcome is Outcome.WRONG_ANSWER and not line.startswith("NameError"):  # a NameError: the function is missing
         yield from _near_miss_reasons(problem, verdict)
     elif line:

@@ -154,8 +154,7 @@ class Symptoms:
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
-        has_all_packages = problem.is_long_context or problem.instance is not None  # all that a right answer needs
-        may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not has_all_packages
+        may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not problem.has_all_packages
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:

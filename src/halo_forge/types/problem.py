@@ -346,6 +346,11 @@ class Problem:
         return self.prompt_tokens is not None
 
     @property
+    def has_all_packages(self) -> bool:
+        """Whether every package that a right answer needs is known to be there, so a failed import is the model's."""
+        return self.is_long_context or self.instance is not None
+
+    @property
     def is_tree(self) -> bool:
         """Whether an answer changes files, instead of being a program of its own."""
         return self.work is not None

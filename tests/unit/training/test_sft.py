@@ -212,7 +212,7 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
         _refuse_other_settings(place, asked() | {"model": "other", "base": "other"})
     with pytest.raises(StoreError, match="steps: 30 there, 9 now"):
         _refuse_other_settings(place, asked(epochs=3))
-    with pytest.raises(StoreError, match=r'data: .*a.jsonl" there, "org/data" now'):
+    with pytest.raises(StoreError, match=r'data: "/.* there, "org/data" now'):
         _refuse_other_settings(place, asked("org/data"))
 
 
