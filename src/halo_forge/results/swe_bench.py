@@ -55,6 +55,8 @@ def official_files(
     Args:
         given_names: by instance, the model name in the imported prediction, which is used instead of `model`.
     """
+    from halo_forge.tasks.swe_bench.predictions import patch_in  # needs Linux, unlike reading a report
+
     first_samples: dict[str, JudgedSample] = {}
     for item in judged:
         earliest = first_samples.get(item.sample.problem_id)
@@ -90,10 +92,11 @@ def official_files(
     }
     models = given_names or {}
     lines = (
-        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": item.sample.text}) + "\n"
+        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": patch_in(item.sample)})
         for name, item in answered.items()
     )
-    return {PREDICTIONS: "".join(lines).encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}
+    predictions = "".join(f"{line}\n" for line in lines)
+    return {PREDICTIONS: predictions.encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}
 
 
 def is_report(data: JSONObject) -> bool:

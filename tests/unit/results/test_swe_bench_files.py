@@ -12,7 +12,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
-from halo_forge.results.swe_bench import REPORT, official_files
+from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_files
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Language, Outcome, Problem
 from halo_forge.types.project import Instance
@@ -29,6 +29,14 @@ def test_the_official_rate_and_the_report_count_the_same_sample(not_judged: int,
     report = json.loads(official_files(["p"], judged, "m")[REPORT])
     assert official is not None
     assert official.resolved == report["resolved_instances"] == resolved
+
+
+def test_the_prediction_of_a_chat_answer_is_the_patch_that_was_judged() -> None:
+    diff = "--- a/x.py\n+++ b/x.py\n@@ -1 +1 @@\n-1\n+2\n"
+    answers = [sample(0, "p", f"Here:\n```diff\n{diff}```\nThat is all."), sample(0, "q", "I do not know.")]
+    judged = [JudgedSample(answer, verdict(answer), Times()) for answer in answers]
+    lines = official_files(["p", "q"], judged, "m")[PREDICTIONS].splitlines()
+    assert [json.loads(line)["model_patch"] for line in lines] == [diff, ""]
 
 
 def test_a_leaderboard_entry_on_its_own_has_a_note_on_its_rate(tmp_path: Path) -> None:

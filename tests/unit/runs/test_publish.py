@@ -14,7 +14,7 @@ from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.publish import deliver, track, write_page
 from halo_forge.store import RunFiles, RunStore, Times
-from halo_forge.types import Outcome
+from halo_forge.types import Outcome, SampleForm
 from halo_forge.types.events import ignore
 from support.instances import Shapes, prediction
 from support.running import UNJUDGEABLE, WRONG, Events, problem, read_json, run, write_lines
@@ -59,7 +59,8 @@ def test_a_run_on_swe_bench_also_gets_the_official_files() -> None:
     write_lines("swe.jsonl", [shapes.record()])
     problems, name = load_problems("swe.jsonl"), prediction("")["instance_id"]
     with RunStore.open(Path("out/r.json"), {}) as store:
-        store.add_judged(sample(0, name), verdict(sample(0, name)), Times())
+        patch = replace(sample(0, name), form=SampleForm.PATCH)
+        store.add_judged(patch, verdict(patch), Times())
         for model, names, expected in [
             ({}, None, "unknown"),
             ({"name": "m"}, None, "m"),
