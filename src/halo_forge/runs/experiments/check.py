@@ -6,12 +6,15 @@ import contextlib
 import hashlib
 import json
 import math
+import os
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import stop_if_cancelled
+from halo_forge.errors import ModelError, stop_if_cancelled
+from halo_forge.models.directories import resolve
+from halo_forge.models.gguf import part_names
 from halo_forge.models.registry import find_model
 from halo_forge.runs.child import call_in_child
 from halo_forge.runs.dry_run import check_and_plan, check_outputs, check_stored_problems_and_verdicts
@@ -120,5 +123,9 @@ def _file_states(spec: RunSpec) -> list[tuple[str, int, int]]:
     """The path, size and modification time of a model's files. Hashing them is slow, so only the run does it."""
     if callable(spec.model) or (path := find_model(str(spec.model), spec.engine).path) is None:
         return []
-    files = sorted(file for file in (path, *path.glob("**/*")) if file.is_file())
+    paths = {*path.glob("**/*"), *(path.parent / name for name in part_names(path.name))}
+    with contextlib.suppress(ModelError):  # the run reports it
+        weights = resolve(path, fetch=lambda hub_id: Path(os.devnull))  # a base on the hub is not downloaded
+        paths.update(file for folder in (weights.base, *weights.adapters) for file in folder.glob("*"))
+    files = sorted(file for file in paths if file.is_file())
     return [(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files]

@@ -275,6 +275,18 @@ def test_the_files_of_a_cycle_are_watched_under_its_alias() -> None:
     assert path == "raft/cycle_1/final_model/config.json"
 
 
+@pytest.mark.parametrize(
+    ("model", "weights"), [("adapter", "base/model.safetensors"), ("m-00001-of-00002.gguf", "m-00002-of-00002.gguf")]
+)
+def test_weights_outside_of_the_named_path_are_watched(model: str, weights: str) -> None:
+    write_lines("adapter/adapter_config.json", [{"base_model_name_or_path": "base"}])
+    for file in ("base/config.json", "m-00001-of-00002.gguf", weights):
+        write_lines(file, [{}])
+    before = _file_states(spec(model=model))
+    write_lines(weights, [{"other": "weights"}])
+    assert _file_states(spec(model=model)) != before
+
+
 def test_one_run_and_one_sample_are_singular() -> None:
     write_answers("bad.jsonl", a=[NO_CODE])
     refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=SuiteFailed)
