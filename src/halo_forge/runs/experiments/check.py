@@ -114,7 +114,7 @@ def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
-    labels = [(problem.category, problem.group) for problem in judging.problems.problems]  # not in a problem's hash
+    labels = [(p.category, p.group, p.difficulty) for p in judging.problems.problems]  # not in a problem's hash
     content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), labels, _file_states(spec)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 

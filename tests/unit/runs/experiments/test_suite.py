@@ -269,6 +269,12 @@ def test_a_complete_cell_gets_the_new_groups_of_its_problems(monkeypatch: pytest
     assert measured(suite(BAD, samples=1))[0].results["bad", "p"].groups_of("ab") == ["g", "g"]
 
 
+def test_a_complete_cell_gets_the_new_difficulties_of_its_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    measured(suite(BAD, samples=1))
+    change_problems(monkeypatch, a={"difficulty": "hard"})
+    assert measured(suite(BAD, samples=1))[0].results["bad", "p"].records()[0]["difficulty"] == "hard"
+
+
 def test_the_files_of_a_cycle_are_watched_under_its_alias() -> None:
     write_lines("raft/cycle_1/final_model/config.json", [{}])
     ((path, *_),) = _file_states(spec(model="raft/cycle_1_final"))
