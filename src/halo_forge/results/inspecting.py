@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -18,6 +18,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.following import StoreFollower
+from halo_forge.store.lines import decode_generated, intact_lines
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample
 from halo_forge.types.episode import Ending, EpisodeProgress, Step
@@ -112,10 +113,20 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         raise _no_such_problem(result, problem_id, known_ids)
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
+    waiting += _waiting_tries(result, files, judged)
     prompt = problems[problem_id].prompt if problem_id in problems else None
     if result.setting("sampling", "agent") is not None:
         prompt = _agent_prompt(result, [first.sample for first in first_tries] + waiting, prompt)
     return ProblemSamples(problem_id, prompt, judged, waiting, playing)
+
+
+def _waiting_tries(result: Result, files: RunFiles, judged: Iterable[tuple[int, JudgedSample]]) -> Iterator[Sample]:
+    """The answers without a verdict that follow each sample's last judged try."""
+    last_tries = {stored.sample.key: (number, stored.verdict) for number, stored in judged}
+    for key, (number, verdict) in last_tries.items():
+        if number < result.max_tries and verdict.score == 0:
+            lines = intact_lines(files.of_try(result.feedback, number + 1).generated, decode_generated)
+            yield from (line.sample for line in lines if line.sample.key == key and line.sample.error is None)
 
 
 def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str | None) -> str | None:

@@ -22,9 +22,9 @@ from halo_forge.results.inspecting import overview_of, samples_of
 from halo_forge.results.schema import AgentCount, LaterTry, Result, RunState, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
-from halo_forge.types import Language, Outcome, Problem
+from halo_forge.types import Feedback, Language, Outcome, Problem
 from halo_forge.types.episode import AgentFormat, Ending, Episode
-from support.storing import IDENTITY, judge, sample
+from support.storing import IDENTITY, TIMES, judge, sample
 
 # The second try of "q" has no verdict, so it is estimated from that of "p".
 COUNTS = {"p": {"n": 1, "c": 0, "tries": {2: {"n": 1, "c": 1}}}, "q": {"n": 1, "c": 0}}
@@ -45,6 +45,13 @@ def test_every_view_of_a_run_has_its_records(result: Result, tmp_path: Path) -> 
     assert [record["problem_id"] for record in result.records()] == ["p", "q"]
     assert from_lines.records() == result.records()
     assert AfterTries.of(result, 2).records() == result.records()
+
+
+def test_a_later_try_without_a_verdict_is_shown(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store, store.open_try(Feedback.ERRORS, 2) as second:
+        second.add_generated(sample(0, "p", "the repair"), TIMES)
+    assert [waiting.text for waiting in samples_of(result, "p").waiting] == ["the repair"]
+    assert samples_of(result, "q").waiting == []
 
 
 def test_a_damaged_file_of_problems_is_named(result: Result, tmp_path: Path) -> None:
