@@ -236,6 +236,13 @@ def test_a_teachers_thinking_is_learned_only_by_a_student_that_thinks(
     assert list(example.prompt) == student.encode(prompt_for(ASK, student.settings))
 
 
+def test_half_of_a_surrogate_pair_in_a_teachers_answer_is_replaced(small_tokenizer: Any) -> None:
+    small_tokenizer.chat_template = (files("trl") / "chat_templates" / "smollm2.jinja").read_text()
+    student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(), "student")
+    example = from_teacher(student, ASK, Sample("p", 0, "hello \ud83d"), 1)
+    assert small_tokenizer.decode(example.answer) == "hello \ufffd<|im_end|>"
+
+
 def test_a_thinking_tag_that_ends_the_prompt_is_not_learned_again(small_tokenizer: Any) -> None:
     small_tokenizer.chat_template = (files("trl") / "chat_templates" / "qwen3_thinking_2507.jinja").read_text()
     student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(), "student")

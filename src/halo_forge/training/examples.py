@@ -19,7 +19,7 @@ from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
-from halo_forge.models.messages import Prompt
+from halo_forge.models.messages import Prompt, encodable
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.token_healing import removed_whitespace
 from halo_forge.solvers.prompts import prompt_for
@@ -75,7 +75,7 @@ def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cyc
 
 def _encode_answer(tokenizer: PromptTokenizer, prompt: Prompt, text: str) -> tuple[int, ...]:
     whitespace = removed_whitespace(prompt, tokenizer.sent(prompt))  # token healing moves it into the answer
-    return with_end(tokenizer, tokenizer.encode_continuation(whitespace + text))
+    return with_end(tokenizer, tokenizer.encode_continuation(encodable(whitespace + text)))
 
 
 def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -> str:
