@@ -155,6 +155,16 @@ def test_vision_layers_inside_the_decoder_get_no_adapter() -> None:
     assert {name.split(".")[1] for name in modules} == {"encoder"}
 
 
+def test_audio_layers_inside_the_decoder_get_no_adapter() -> None:
+    sizes = {"hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    audio = sizes | {"num_blocks": 1, "nemo_conv_channels": 16}
+    config = transformers.Phi4MultimodalConfig(vision_config=sizes, audio_config=audio, num_key_value_heads=2, **sizes)
+    assert with_new_adapter(transformers.Phi4MultimodalForCausalLM(config), ONE_STEP).layers == {
+        "attention": 2,
+        "mlp": 2,
+    }
+
+
 def test_experts_share_the_rank(mixture: Path, tmp_path: Path) -> None:
     trained(mixture, tmp_path, ONE_STEP)
     config = json.loads((tmp_path / ADAPTER / "adapter_config.json").read_text())

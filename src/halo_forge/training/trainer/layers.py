@@ -24,7 +24,7 @@ from halo_forge.training.enums import Layers
 from halo_forge.training.job import TrainSettings
 
 _ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
-_VISION_NAME = re.compile("vision|visual|image")
+_NOT_FOR_TEXT = re.compile("vision|visual|image|audio")
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
 _ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts", "moe_topk")
 
@@ -97,7 +97,7 @@ def _targets(model: Any) -> Iterator[_Target]:
     decoder, output = model.get_decoder(), model.get_output_embeddings()
     prefix = next(name for name, module in modules.items() if module is decoder)
     for name, module in decoder.named_modules(prefix=prefix):
-        if _VISION_NAME.search(name):  # some decoders, such as GIT's, contain the vision layers
+        if _NOT_FOR_TEXT.search(name):  # some decoders, such as GIT's, contain the layers for other inputs
             continue
         parent_name, _, own_name = name.rpartition(".")
         parent = modules[parent_name]
