@@ -165,6 +165,12 @@ def test_audio_layers_inside_the_decoder_get_no_adapter() -> None:
     }
 
 
+def test_a_model_that_calls_its_output_layer_the_decoder_gets_an_adapter() -> None:
+    sizes = {"hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    base = transformers.ModernBertDecoderForCausalLM(transformers.ModernBertDecoderConfig(**sizes))
+    assert with_new_adapter(base, ONE_STEP).layers == {"attention": 4, "mlp": 2}
+
+
 def test_experts_share_the_rank(mixture: Path, tmp_path: Path) -> None:
     trained(mixture, tmp_path, ONE_STEP)
     config = json.loads((tmp_path / ADAPTER / "adapter_config.json").read_text())

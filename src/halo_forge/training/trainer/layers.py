@@ -95,6 +95,8 @@ def _targets(model: Any) -> Iterator[_Target]:
     """Everything in the language model that could get an adapter, except for the embeddings and the output layer."""
     modules = dict(model.named_modules())
     decoder, output = model.get_decoder(), model.get_output_embeddings()
+    if decoder is output:  # ModernBERT's decoders give their output layer that name
+        decoder = model.base_model
     prefix = next(name for name, module in modules.items() if module is decoder)
     for name, module in decoder.named_modules(prefix=prefix):
         if _NOT_FOR_TEXT.search(name):  # some decoders, such as GIT's, contain the layers for other inputs
