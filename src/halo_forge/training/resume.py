@@ -10,6 +10,7 @@ import os
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from halo_forge.errors import StoreError
 from halo_forge.runs.identity import FORMAT
@@ -21,6 +22,7 @@ from halo_forge.store.ownership import Output, set_aside, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
 from halo_forge.training.outputs import phase_outputs
+from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import SPLITS, Plan, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
@@ -142,6 +144,11 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     for cycle in untrained:
         set_aside_from(cycle.root, phase_outputs(cycle.dev))
         set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
+
+    # A model that is trained again may get other weights, with which the next cycle's sampling can't be resumed.
+    for previous, cycle in pairwise(map(paths.cycle, range(1, cycles + 1))):
+        if previous in untrained and cycle in untrained and not is_phase_complete(cycle.samples):
+            set_aside_from(cycle.root, phase_outputs(cycle.samples))
 
     for test in paths.tests():
         outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now

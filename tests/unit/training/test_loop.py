@@ -343,6 +343,19 @@ def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated
     assert {name for name in names if not (place.root / f"{name}.json").exists()} == outdated
 
 
+@pytest.mark.parametrize(("done", "is_sampled", "is_kept"), [(0, False, False), (0, True, True), (1, False, True)])
+def test_the_unfinished_samples_of_a_deleted_model_are_drawn_again(
+    tmp_path: Path, done: int, is_sampled: bool, is_kept: bool
+) -> None:
+    place = begun(tmp_path, done=done)
+    drawn = RunFiles.of(place.cycle(2).samples)
+    drawn.run.write_text("{}")
+    if is_sampled:
+        drawn.result.write_text('{"missing": 0, "unscored": 0}')
+    claim(place, PLAN)
+    assert drawn.run.exists() == is_kept
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
