@@ -269,10 +269,28 @@ def test_a_complete_cell_gets_the_new_groups_of_its_problems(monkeypatch: pytest
     assert measured(suite(BAD, samples=1))[0].results["bad", "p"].groups_of("ab") == ["g", "g"]
 
 
+def test_a_complete_cell_gets_the_new_difficulties_of_its_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    measured(suite(BAD, samples=1))
+    change_problems(monkeypatch, a={"difficulty": "hard"})
+    assert measured(suite(BAD, samples=1))[0].results["bad", "p"].records()[0]["difficulty"] == "hard"
+
+
 def test_the_files_of_a_cycle_are_watched_under_its_alias() -> None:
     write_lines("raft/cycle_1/final_model/config.json", [{}])
     ((path, *_),) = _file_states(spec(model="raft/cycle_1_final"))
     assert path == "raft/cycle_1/final_model/config.json"
+
+
+@pytest.mark.parametrize(
+    ("model", "weights"), [("adapter", "base/model.safetensors"), ("m-00001-of-00002.gguf", "m-00002-of-00002.gguf")]
+)
+def test_weights_outside_of_the_named_path_are_watched(model: str, weights: str) -> None:
+    write_lines("adapter/adapter_config.json", [{"base_model_name_or_path": "base"}])
+    for file in ("base/config.json", "m-00001-of-00002.gguf", weights):
+        write_lines(file, [{}])
+    before = _file_states(spec(model=model))
+    write_lines(weights, [{"other": "weights"}])
+    assert _file_states(spec(model=model)) != before
 
 
 def test_one_run_and_one_sample_are_singular() -> None:
