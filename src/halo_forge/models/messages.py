@@ -30,7 +30,7 @@ def encodable(value: Any) -> Any:
 
 
 def parse_if_json(value: object) -> object:
-    """Parse a JSON string. OpenAI's API encodes a call's arguments that way, and many data sets their lists."""
+    """Parse a JSON string. OpenAI's API encodes a call's arguments that way, and many data sets their tools."""
     if isinstance(value, str):
         with suppress(ValueError, RecursionError):
             return json.loads(value)
