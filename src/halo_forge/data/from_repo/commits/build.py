@@ -152,10 +152,11 @@ def _store_dependencies(request: SetRequest, key: str, runners: RecognisedRunner
             ecosystem = ECOSYSTEMS[name]
             origin.installed[name] = list(map(str, ecosystem.locate(request.root, head)))
             origin.own_names[name] = ecosystem.own_names(head)
-            if (prebuild := ecosystem.prebuild(head)).line:
+            if ecosystem.prebuild is not None:
+                line, files = ecosystem.prebuild(head)
                 packages = installed_packages(name, str(request.root), origin.installed[name], frozenset())
-                setup += [*packages.linking, prebuild.line]
-                setup_files |= prebuild.files
+                setup += [*packages.linking, line]
+                setup_files |= files
         origin.setups[setup_key(runner.ecosystems)] = linking_script(setup), setup_files
     folders = [str(request.root), str(request.output)]
     remember_commits(key, replace(origin, python=runners.python or origin.python, folders=folders))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 import re
 import shutil
-from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Sequence, Set
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.types.project import Tree
@@ -50,14 +50,6 @@ class Packages:
 
 
 @dataclass(frozen=True, slots=True)
-class Prebuild:
-    """A line for `linking_script` that compiles a project's dependencies, and the files that it needs."""
-
-    line: str = ""
-    files: Mapping[str, str] = field(default_factory=dict)
-
-
-@dataclass(frozen=True, slots=True)
 class Ecosystem:
     """A package manager.
 
@@ -66,14 +58,14 @@ class Ecosystem:
         own_names: the names of the packages that a tree declares.
         locate: returns the directories with the installed packages, given the repository and its newest tree.
         packages: builds `Packages` from the repository, the directories from `locate`, and the names from `own_names`.
-        prebuild: returns the step that compiles a tree's dependencies, but not the tree's own code.
+        prebuild: returns a line for `linking_script` that compiles only a tree's dependencies, and the files it needs.
     """
 
     manifest: str
     own_names: Callable[[Tree], list[str]]
     locate: Callable[[Path, Tree], Iterable[Path]]
     packages: Callable[[Path, Sequence[Path], Set[str]], Packages]
-    prebuild: Callable[[Tree], Prebuild] = lambda tree: Prebuild()
+    prebuild: Callable[[Tree], tuple[str, dict[str, str]]] | None = None
 
 
 def declared_names(tree: Tree, manifest: str, parse_name: Callable[[bytes], str]) -> list[str]:
@@ -92,8 +84,8 @@ def paths_named(tree: Tree, *names: str) -> list[str]:
     return [path for path in tree.files if path.rpartition("/")[2] in names and _SKIPPED.isdisjoint(path.split("/"))]
 
 
-def read_texts(tree: Tree, paths: Iterable[str]) -> dict[str, str]:
-    return {path: tree.files[path].decode(errors="replace") for path in paths}
+def texts_named(tree: Tree, *names: str) -> dict[str, str]:
+    return {path: tree.files[path].decode(errors="replace") for path in paths_named(tree, *names)}
 
 
 def glob_in(directories: Iterable[Path], patterns: Sequence[str]) -> list[Path]:

@@ -13,15 +13,7 @@ from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
 from pathlib import Path
 
-from halo_forge.tasks.dependencies.installed.base import (
-    Ecosystem,
-    Packages,
-    Prebuild,
-    declared_names,
-    glob_in,
-    paths_named,
-    read_texts,
-)
+from halo_forge.tasks.dependencies.installed.base import Ecosystem, Packages, declared_names, glob_in, texts_named
 from halo_forge.types.project import Tree
 
 _REGISTRY_KEYS = ("registry", "replace-with", "directory", "index")  # the config keys that never hold a token
@@ -80,9 +72,9 @@ def _registry_settings(home: Path) -> Iterator[str]:
                         yield f"{table}.{json.dumps(name)}.{key} = {json.dumps(value)}"
 
 
-def _prebuild_cargo(tree: Tree) -> Prebuild:
+def _prebuild_cargo(tree: Tree) -> tuple[str, dict[str, str]]:
     stubs = {path: "fn main() {}\n" for path in tree.files if path.endswith(".rs")}  # in place of the project's code
-    return Prebuild("prebuild_cargo", stubs | read_texts(tree, paths_named(tree, "Cargo.toml", "Cargo.lock")))
+    return "prebuild_cargo", stubs | texts_named(tree, "Cargo.toml", "Cargo.lock")
 
 
 ECOSYSTEM = Ecosystem("Cargo.toml", _own_names, _locate_cargo, _cargo_packages, _prebuild_cargo)

@@ -10,15 +10,7 @@ from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
 from pathlib import Path
 
-from halo_forge.tasks.dependencies.installed.base import (
-    Ecosystem,
-    Packages,
-    Prebuild,
-    declared_names,
-    glob_in,
-    paths_named,
-    read_texts,
-)
+from halo_forge.tasks.dependencies.installed.base import Ecosystem, Packages, declared_names, glob_in, texts_named
 from halo_forge.types.project import Tree
 
 _GO_MODULE = re.compile(rb'^module\s+"?([^\s"]+)', re.M)  # module example.com/a
@@ -56,14 +48,13 @@ def _go_packages(repository: Path, directories: Sequence[Path], own_names: Set[s
     return Packages(read_only=directories, secret=[*copies, *glob_in(directories, patterns)], linking=[linking])
 
 
-def _prebuild_go(tree: Tree) -> Prebuild:
+def _prebuild_go(tree: Tree) -> tuple[str, dict[str, str]]:
     own_prefixes = tuple(f"{name}/" for name in _own_names(tree))
     sources = (content for path, content in tree.files.items() if path.endswith(".go"))
     imports = b"\n".join(statement for content in sources for statement in _GO_IMPORTS.findall(content))
     imported_packages = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}  # "C" is cgo, not a package
     external_packages = sorted(name for name in imported_packages if not f"{name}/".startswith(own_prefixes))
-    manifests = read_texts(tree, paths_named(tree, *_GO_MANIFESTS))
-    return Prebuild(shlex.join(["prebuild_go", *external_packages]), manifests)
+    return shlex.join(["prebuild_go", *external_packages]), texts_named(tree, *_GO_MANIFESTS)
 
 
 ECOSYSTEM = Ecosystem("go.mod", _own_names, _locate_go, _go_packages, _prebuild_go)
