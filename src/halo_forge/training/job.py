@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from halo_forge.errors import TrainingError, pluralise
 from halo_forge.store import files
-from halo_forge.store.lines import encode_document
+from halo_forge.store.lines import decode_as, encode_document
 from halo_forge.training.enums import DEFAULT_LAYERS, Layers
 from halo_forge.types import JSONObject
 
@@ -203,7 +203,7 @@ class TrainFigures:
     frozen: list[str] = field(default_factory=list)
     end_token: str | None = None
     checkpointing: bool | None = None
-    speeds: Sequence[float] | None = None
+    speeds: Speeds | None = None
 
 
 class Diverged(TrainingError):
@@ -330,5 +330,4 @@ class Job:
 
 
 def read_figures(path: Path) -> TrainFigures:
-    data = json.loads(path.read_bytes())
-    return TrainFigures(**{**data, "steps": tuple(TrainingStep(**step) for step in data["steps"])})
+    return decode_as(TrainFigures, path.read_bytes())

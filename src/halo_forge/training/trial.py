@@ -53,8 +53,7 @@ def try_training(
         except TrainingError as error:
             last_log_line = last_line(paths.log.read_bytes()) or "it printed nothing"
             raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted
-        speeds = read_figures(paths.figures).speeds
-        trial = Trial(time.monotonic() - started, None if speeds is None else Speeds(*speeds))
+        trial = Trial(time.monotonic() - started, read_figures(paths.figures).speeds)
         disk = replace(disk, model=weight_bytes(paths.final_model), adapter=weight_bytes(paths.adapter))
         if exporter is not None:
             try:
