@@ -12,10 +12,10 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.models.messages import without_none
 from halo_forge.report.agent_text import is_agent
-from halo_forge.results.companion_files import files_of_result, with_stored_ids
+from halo_forge.results.companion_files import files_of_result, scope_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.conversation import tools_of
-from halo_forge.store import JudgedSample, Scope, read_samples_file
+from halo_forge.store import JudgedSample, read_samples_file
 from halo_forge.types import JSONObject, Prices
 from halo_forge.types.episode import Step
 from halo_forge.version import __version__
@@ -32,7 +32,7 @@ def episodes_of(result: Result) -> Iterator[JudgedSample]:
         )
     if not samples.exists():
         raise ResultFileError(f"--atif: the samples of {quote_path(result.path)} are not beside it; copy all its files")
-    in_scope = Scope(with_stored_ids(result).problems or {}, result.setting("samples")).of(read_samples_file(samples))
+    in_scope = scope_of(result, stored_ids=()).of(read_samples_file(samples))
     return (judged for judged in in_scope if judged.sample.episode is not None)
 
 

@@ -28,6 +28,8 @@ from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
+_MAX_ANSWER_CHARS = 64_000
+
 
 @dataclass(frozen=True, slots=True)
 class StoredAnswer:
@@ -65,9 +67,6 @@ class ResultEvidence:
 
 
 Evidence = ResultEvidence  # alias for the name in earlier releases
-
-
-_MAX_ANSWER_CHARS = 64_000
 
 
 def files_of_result(result: Result | Path) -> RunFiles:

@@ -18,7 +18,6 @@ from halo_forge.types.work import Work
 
 JSONObject = dict[str, Any]
 
-
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
 
 

@@ -101,7 +101,6 @@ class Sample(HasUsage):
 
 SampleKey = tuple[str, int]
 
-
 _BLOCK_BITS = 1024  # `SampleKeys` stores bits in blocks, because a file may use arbitrarily large indices
 
 
