@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shutil
 import subprocess
 import sys
 import threading
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from gguf import GGMLQuantizationType, GGUFReader
 
 from halo_forge.answers.extract import is_only_reasoning
 from halo_forge.errors import EngineError
@@ -465,6 +467,18 @@ def test_the_server_says_what_llama_cpp_says_in_process(
         of_a_server = {"think_tokens": None, "cached_tokens": 0, "model": file.name}
         said = {key: replace(sample, **of_a_server) for key, sample in drawn(inside, *requests).items()}
         assert drawn(outside, *requests) == said
+
+
+@pytest.mark.parametrize(("kind", "is_deterministic"), [("Q4_0", True), ("Q6_K", False), ("IQ4_NL", False)])
+def test_one_matrix_of_another_type_ends_the_promise_of_the_same_text(
+    small_file: Path, tmp_path: Path, kind: str, is_deterministic: bool
+) -> None:
+    """A file that is called Q4_0 usually has an output layer in Q6_K."""
+    changed = Path(shutil.copy(small_file, tmp_path))
+    matrix = next(tensor for tensor in GGUFReader(changed, "r+").tensors if len(tensor.shape) > 1)
+    *_, stored_type, _ = matrix.field.parts
+    stored_type[0] = GGMLQuantizationType[kind]
+    assert LlamaCppEngine(changed, SETTINGS, LONGEST_PROMPT).info.deterministic is is_deterministic
 
 
 def test_a_gpu_build_of_llama_cpp_is_not_treated_as_a_processor(

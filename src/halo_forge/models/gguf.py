@@ -27,7 +27,6 @@ _UINT32, _STRING, _ARRAY, _UINT64 = 4, 8, 9, 10  # GGUF's numbers for the types 
 _STRUCT_FORMATS = {0: "B", 1: "b", 2: "H", 3: "h", 4: "I", 5: "i", 6: "f", 7: "?", 10: "Q", 11: "q", 12: "d"}
 _MAX_STRING_BYTES = 64 * 1024 * 1024
 _DEFAULT_ALIGNMENT = 32  # tensor data starts at a multiple of this many bytes
-_FLOAT_FILE_TYPES = (0, 1)  # F32 and F16 in llama.cpp's `llama_ftype`
 _SPECIAL_TYPES = (3, 4)  # CONTROL and USER_DEFINED of llama.cpp's `llama_token_type`
 END_TOKEN_KEYS = ("tokenizer.ggml.eos_token_id", "tokenizer.ggml.eot_token_id", "tokenizer.ggml.eom_token_id")
 _SAMPLING = "general.sampling."
@@ -43,7 +42,7 @@ class GGUFHeader:
     context_length: int | None  # the context that it was trained for, in tokens; `None` if the file does not say
     layers: int  # the number of layers that llama.cpp can put on a GPU, including the output layer
     chat_template: str | None  # `None` for a base model
-    has_plain_floats: bool  # whether most weights are float32 or float16
+    matrix_types: set[int]  # the `ggml_type` of every tensor with more than one dimension
     sampling: Mapping[str, Any]  # the model's recommended sampling settings, under llama.cpp's names
     end_tokens: tuple[str, ...]  # the texts of the tokens EOS, EOT and EOM that the file declares, deduplicated
     special_tokens: Mapping[str, int]  # text -> id, of all control tokens and user-defined tokens
@@ -132,7 +131,7 @@ def read_header(path: Path) -> GGUFHeader:
         context_length=context if context > 0 else None,
         layers=number("block_count", 1) + 1,
         chat_template=values.get("tokenizer.chat_template"),
-        has_plain_floats=values.get("general.file_type", 0) in _FLOAT_FILE_TYPES,
+        matrix_types={one.ggml_type for part in headers for one in part.tensors.values() if len(one.shape) > 1},
         sampling={name.removeprefix(_SAMPLING): value for name, value in values.items() if name.startswith(_SAMPLING)},
         end_tokens=tuple(_decode(tokens[token]) for token in dict.fromkeys(end_ids)),
         special_tokens={_decode(tokens[token]): token for token in special_ids},

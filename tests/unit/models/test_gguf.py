@@ -36,7 +36,8 @@ def words(name: str, *values: str) -> bytes:
 def test_the_built_in_model(model_path: Path) -> None:
     header = read_header(model_path)
     assert (header.architecture, header.context_length, header.layers) == ("llama", 8192, 31)
-    assert (header.has_plain_floats, header.sampling, header.end_tokens) == (False, {}, ("<|im_end|>",))
+    assert (header.sampling, header.end_tokens) == ({}, ("<|im_end|>",))
+    assert header.matrix_types - {GGMLQuantizationType.Q4_1} == {GGMLQuantizationType.Q8_0}  # its fallback has no Q4_1
     assert (header.special_tokens["<|im_start|>"], len(header.special_tokens)) == (1, 17)
     assert header.values["llama.attention.head_count_kv"] == 3
     assert "<|im_start|>" in str(header.chat_template)

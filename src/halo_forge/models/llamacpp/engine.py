@@ -9,7 +9,7 @@ was measured to be necessary: no flash attention; a separate KV cache for each s
 what a slot happens to hold); and only one prompt at a time, because prompts that share a step are split at points that
 depend on their lengths.
 
-With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many samples share a
+With weights in floats, K-quants or I-quants, and on a GPU, the order of the sums depends on how many samples share a
 step, so `ModelInfo.deterministic` is false. A GPU gets flash attention, all prompts at once, and a unified cache. With
 separate caches, a pass of the model covers only slots with consecutive numbers, so each idle slot would add a pass.
 
@@ -69,6 +69,7 @@ _CPU_SLOTS, _MAX_GPU_SLOTS = 16, 64  # a slot generates one sample at a time
 _SAMPLES_PER_REQUEST = 4  # without the prompt cache, this many samples share one prefill
 _KV_FRACTION = 0.25  # of the machine's memory, for the keys and values of all slots
 _GPU_KV_FRACTION = 0.5  # of the GPUs' memory that the weights leave free
+_INVARIANT_TYPES = {2, 3, 6, 7, 8}  # Q4_0, Q4_1, Q5_0, Q5_1 and Q8_0, whose sums were measured to ignore the batch
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
@@ -133,7 +134,7 @@ class LlamaCppEngine:
             engine=build.engine,
             engine_version=f"{build.program}{backend} {build.version}{options.shown}",
             sha256=sha256_of(path),
-            deterministic=build.is_pinned and self._is_batch_invariant and not header.has_plain_floats,
+            deterministic=build.is_pinned and self._is_batch_invariant and header.matrix_types <= _INVARIANT_TYPES,
         )
         self._model: RunningModel | None = None
         self._cache: PromptCache | None = None  # unused for conversations, because each keeps its own slot
