@@ -141,7 +141,7 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert halo.lines("r.swe-bench/predictions.jsonl")[0] == prediction(gold)
 
     plan = json.loads(machine.score(halo, "--dry-run", "--json").out)["runs"][0]
-    assert (plan["problems"], plan["samples"], plan["judged"], plan["downloads"]) == (1, 6, 1, [])
+    assert (plan["problems"], plan["samples"], plan["judged"], plan["downloads"]) == (1, 1, 1, [])
     assert "are left out: 5 of 6 ('acme__shapes-2': the gold patch fails here" in plan["warnings"][0]
 
     check = halo("data", "check", "set.jsonl", "--limit", "3", "--python", machine.python, env=machine.env)
