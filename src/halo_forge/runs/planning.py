@@ -6,14 +6,13 @@ tokenizer is not known.
 
 from __future__ import annotations
 
-import contextlib
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 
-from halo_forge.errors import SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.registry import EngineRequest, ModelSource
 from halo_forge.problems.base import inferred_languages
@@ -22,12 +21,12 @@ from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages, longest_answer, longest_prompt
 from halo_forge.store import RunFiles, Scope
+from halo_forge.store.files import store_errors
 from halo_forge.store.lines import decode_judged, intact_lines
-from halo_forge.store.reopening import is_refused
-from halo_forge.store.resume import StoredProgress
-from halo_forge.store.tries import read_tries
+from halo_forge.store.reopening import is_refused, stored_samples
+from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.tasks.registry import kind_of
-from halo_forge.types import Problem
+from halo_forge.types import Problem, SampleKeys
 from halo_forge.types.plan import EnginePlan, Precision, RunPlan, total
 from halo_forge.types.usage import Usage
 from halo_forge.verifiers import feedback
@@ -67,8 +66,9 @@ class Workload:
         lengths = [self._prompt_tokens(problem) for problem in self.problems]
         if agent is None:
             not_needed = Counter({(problem_id, 1): done for problem_id, done in generated.items()})
-            if spec.max_tries > 1 and stored.judged:
-                not_needed.update(self._later_tries_not_needed(RunFiles.of(output), scope))
+            if spec.max_tries > 1 and generated:
+                with store_errors(output):
+                    not_needed.update(self._later_tries_not_needed(RunFiles.of(output), scope, stored))
             bounds = list(self._answer_bounds(lengths, not_needed))
         else:
             bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
@@ -109,23 +109,22 @@ class Workload:
             return TEMPLATE_TOKENS + tokens
         return problem.prompt_tokens + tokens - estimated_tokens(problem.prompt)  # estimate only what the run adds
 
-    def _later_tries_not_needed(self, files: RunFiles, scope: Scope) -> Iterator[_Try]:
+    def _later_tries_not_needed(self, files: RunFiles, scope: Scope, stored: StoredProgress) -> Iterator[_Try]:
         """Yield a later try once for each sample that does not need it: the try is stored, or an earlier one passed."""
-        spec = self.spec
-        first_tries = scope.of(intact_lines(files.samples, decode_judged))
-        refused = set()  # --retry-refused generates a refused try again, and all after it
-        with contextlib.suppress(SampleFileError):  # the run repairs a damaged try; until then, the bound is higher
-            for number, judged in read_tries(files, spec.feedback_kind, spec.max_tries, first_tries):
-                sample = judged.sample
-                if spec.retry_refused and is_refused(sample):
-                    refused.add(sample.key)
-                if sample.error is not None or sample.key in refused:
-                    continue  # this try will be generated again
+        spec, passed = self.spec, SampleKeys()
+        kept = SampleKeys(filter(scope.has, stored.judged | stored.waiting))  # the samples that have all tries so far
+        later = [files.of_try(spec.feedback_kind, number) for number in range(2, spec.max_tries + 1)]
+        for number, (previous, current) in enumerate(pairwise([files, *later]), 2):
+            for judged in intact_lines(previous.samples, decode_judged):
+                key = judged.sample.key
+                if judged.verdict.passed and key in kept and key in stored.judged:  # --rejudge keeps no verdict
+                    passed.add(key)
 
-                if number > 1:
-                    yield sample.problem_id, number
-                if judged.verdict.passed:
-                    yield from ((sample.problem_id, later) for later in range(number + 1, spec.max_tries + 1))
+            progress = peek(current)
+            kept &= progress.judged | progress.waiting
+            if spec.retry_refused:  # it generates a refused try again, and all after it
+                kept -= {refused.sample.key for refused in stored_samples(current, is_refused)}
+            yield from ((problem_id, number) for problem_id, _ in kept | passed)
 
     def _answer_bounds(self, lengths: Sequence[int], not_needed: Counter[_Try]) -> Iterator[TokenUpperBound]:
         """A bound for each try of each problem. It is reached if every answer is wrong and of maximum length."""

@@ -15,13 +15,15 @@ from halo_forge.runs.planning import Workload, estimated_tokens, suitable_max_to
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages
-from halo_forge.store.resume import StoredProgress
+from halo_forge.store import RunFiles
+from halo_forge.store.resume import StoredProgress, requeue_judged
 from halo_forge.tasks.registry import kind_of
-from halo_forge.types import Language, Problem, SampleKeys, SamplingOverrides
+from halo_forge.types import Feedback, Language, Problem, SampleKeys, SamplingOverrides
 from halo_forge.types.episode import AgentFormat
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan, Typical
 from support.running import (
     NO_CODE,
+    RIGHT,
     change_problems,
     files_in,
     other_run,
@@ -208,6 +210,18 @@ def test_a_dry_run_writes_nothing_and_counts_what_is_stored(monkeypatch: pytest.
         1,
         ("problems that cannot be judged, and are left out: 1 of 2 ('b': broken)",),
     )
+
+
+@pytest.mark.usefixtures("folder")
+def test_a_stored_later_try_is_not_planned_again_though_it_needs_a_verdict() -> None:
+    write_answers(a=[NO_CODE], b=[RIGHT])
+    run(samples=1, tries=2)
+    assert plan(samples=1, tries=2).completion_tokens == 0
+    assert plan(samples=1, tries=2, rejudge=True).completion_tokens == 512  # b may fail now
+
+    requeue_judged(RunFiles.of(Path("r.json")).of_try(Feedback.ERRORS, 2))  # as if stopped before its verdict
+    assert plan(samples=1, tries=3).completion_tokens == 512
+    assert run(samples=1, tries=2, rejudge=True)[1].plan.completion_tokens == 512
 
 
 @pytest.mark.usefixtures("folder")
