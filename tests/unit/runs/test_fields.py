@@ -136,6 +136,7 @@ def test_a_range_includes_its_ends() -> None:
         *(({"shard": text}, f"--shard '{text}': give") for text in ("0/1", "2/1", "1/x", "x/1", "1/100001")),
         ({"unsafe": True, "sandbox": "strict"}, "--unsafe and --sandbox strict contradict each other"),
         ({"price_cached": 1}, "--price-cached needs the other prices"),
+        ({"price_in": 1e16, "price_out": 1}, "--price-in 1e+16 is not valid"),
         (
             {"agent": True, "greedy": True, "k": 2},  # an agent has one sample without --greedy too
             "pass@2 needs 2 samples a problem and --samples is 1; raise it without --greedy, or lower --k",
