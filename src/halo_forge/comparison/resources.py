@@ -82,8 +82,8 @@ def _size(results: Sequence[Result]) -> float | None:
 
 
 def _memory(results: Sequence[Result]) -> float | None:
-    """The peak memory of the runs. It is unknown for a model behind a server, whose process is not measured."""
-    if any(map(_server_hosts, results)):
+    """The runs' peak memory. It is unknown for a server or a Python function, whose process is not measured."""
+    if any(_server_hosts(result) or result.setting("model", "engine") == "function" for result in results):
         return None
     return _largest(r.hardware.peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
 

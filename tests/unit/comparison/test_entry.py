@@ -317,6 +317,12 @@ def test_the_gpu_counts_for_a_server_on_this_machine(host: str, keys: list[str])
     assert [trade_off.resource.key for trade_off in comparison.trade_offs] == keys
 
 
+def test_the_memory_of_a_python_function_is_unknown_because_it_runs_in_the_callers_process() -> None:
+    called = result("a", COUNTS, RUN | {"model": {"engine": "function"}})
+    comparison = side_by_side([changed(called, hardware={"gpu_peak_memory_gb": 3.0, "peak_memory_gb": 1.0})])
+    assert [trade_off.resource.key for trade_off in comparison.trade_offs] == ["gpu_peak_memory_gb"]
+
+
 def test_a_pattern_gets_the_other_stages_on_each_of_its_benchmarks() -> None:
     for benchmark, counts in (("x", COUNTS), ("y", COUNTS * 2)):
         for folder, stage in (("r", "sft"), ("r/raft", "cycle_1")):
