@@ -104,8 +104,10 @@ def leaderboard(
     cells = dict(zip(cells, results, strict=True))
     columns: dict[str, list[Result]] = {}
     for (model, benchmark), result in sorted(cells.items(), key=lambda cell: models.index(cell[0][0])):
-        named_after_model = result.model_copy(update={"name": model, "path": result.path or model})
-        columns.setdefault(benchmark, []).append(named_after_model)
+        column = columns.setdefault(benchmark, [])
+        is_repeated = any(other.path == result.path for other in column)  # the checks tell results apart by path
+        path = result.path if result.path and not is_repeated else model
+        column.append(result.model_copy(update={"name": model, "path": path}))
     objections = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
     forced = [f"{name}: {reason}" for name, reasons in objections.items() for reason in reasons]
     _raise_unless_forced(forced, force=force)

@@ -66,6 +66,12 @@ def test_token_limits_may_differ_but_judging_may_not() -> None:
     assert board_of(odd, force=True).forced
 
 
+def test_results_that_were_written_to_the_same_path_are_checked_too() -> None:
+    before, after = cell("a", "x", 10), cell("a", "x", 20, run={"compile_flags": ["-O0"]})
+    with pytest.raises(UserError, match="not comparable: x: compiler flags"):
+        leaderboard({("before", "x"): before, ("after", "x"): after})
+
+
 @pytest.mark.parametrize(
     "results",
     [
