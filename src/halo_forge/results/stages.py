@@ -58,6 +58,11 @@ def _model_path(result: Result) -> str:
     return re.sub(r".*://.*#", "", str(result.setting("model", "source")))
 
 
+def _run_of(result: Result, path: re.Match[str]) -> tuple[str, str]:
+    """The benchmark, and the run that a path names on it. Each benchmark may have its own folder of results."""
+    return str(result.setting("problems", "hash")), path["run"]
+
+
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
     """N for ``checkpoint-N`` and -1 for `BASE`, unless the checkpoints are those of several runs."""
     numbers: list[int | None] = []
@@ -67,11 +72,11 @@ def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
         if BASE in (result.name, file.rpartition("/")[2]):  # its model may be a checkpoint of another run
             numbers.append(-1)
         elif match := _CHECKPOINT_PATH.fullmatch(source) or _CHECKPOINT_PATH.fullmatch(file):
-            runs.add(match["run"])
+            runs.add(_run_of(result, match))
             numbers.append(int(match["step"]))
         else:
             numbers.append(None)
-    return numbers if len(runs) == 1 else []
+    return numbers if len(dict(runs)) == len(runs) else []
 
 
 def _numbers_from_stage_ids(results: Sequence[Result]) -> Iterator[list[int | None]]:
@@ -98,6 +103,7 @@ def _numbers_from_names(results: Sequence[Result]) -> list[int | None]:
 def _numbers_from_paths(results: Sequence[Result], path_of: Callable[[Result], str]) -> list[int | None]:
     """0 for a path that ends in ``sft``, and N for ``cycle_N``, unless the cycles are those of several runs."""
     matches = [None if result.setting("model", "stages") else _STAGE_PATH.search(path_of(result)) for result in results]
-    if len({match["run"] for match in matches if match is not None and match["cycle"]}) > 1:
+    runs = {_run_of(result, match) for result, match in zip(results, matches, strict=True) if match and match["cycle"]}
+    if len(dict(runs)) < len(runs):
         return [None] * len(results)
     return [None if match is None else int(match["cycle"] or 0) for match in matches]

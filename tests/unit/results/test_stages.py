@@ -39,6 +39,16 @@ def test_a_servers_models_are_known_by_their_result_files() -> None:
     assert stage_numbers([of(name, source="http://host/v1") for name in ("cycle_2", "sft", "other")]) == [2, 0, None]
 
 
+def test_each_benchmark_may_have_its_own_folder_of_result_files() -> None:
+    def on(problems: str, *paths: str) -> list[Result]:
+        return [result(path, [(1, 1)], {"problems": {"hash": problems}}) for path in paths]
+
+    for stage in ("cycle_", "checkpoint-"):
+        x, y = [f"x/{stage}10", f"x/{stage}9"], [f"y/{stage}10", f"y/{stage}9"]
+        assert stage_numbers(on("1", *x) + on("2", *y)) == [10, 9, 10, 9]
+        assert stage_numbers(on("1", *x, *y)) == [None] * 4, "two runs on one benchmark"
+
+
 def test_a_servers_models_are_known_by_their_names() -> None:
     sources = [f"http://host/v1#{name}" for name in ("cycle_1", "cycle_2", "sft")]
     assert stage_numbers([of("x", source=source) for source in sources]) == [1, 2, 0]
