@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -65,6 +66,9 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
+_TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
+    r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n)?"
+)
 
 
 class _UnusableRow(Exception):
@@ -289,7 +293,7 @@ class _Reader:
             if messages := chatml_messages(prompt + completion):
                 turns = continued(messages[: prompt.count("<|im_end|>")], messages)
             return self._conversation(replace(record, data={"messages": turns}))
-        return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[Fingerprint.of_text(prompt)])
+        return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[_raw_fingerprint(prompt)])
 
     def _is_in_own_template(self, prompt: str, record: Record) -> bool:
         """Whether a prompt ends with what the model's chat template puts between a question and its answer."""
@@ -307,7 +311,7 @@ class _Reader:
         answer = with_end(self.tokenizer, rest) if without_end(self.tokenizer, text) == text else tuple(rest)
         if not answer:
             raise _UnusableRow("'text' has only an end token; leave the row out")
-        return Encoded([Example((first,), answer)], fingerprints=[Fingerprint.of_text(text)])
+        return Encoded([Example((first,), answer)], fingerprints=[_raw_fingerprint(text)])
 
     def _raw_tokens(self, text: str) -> list[int]:
         first, *rest = self.tokenizer.encode_text(text)
@@ -338,6 +342,11 @@ class _Reader:
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record), len(system))
         encoded = encode_conversation(self.tokenizer, conversation)
         return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
+
+
+def _raw_fingerprint(text: str) -> Fingerprint:
+    """A text may be written in a chat template, whose marks would count as words of its first and last sentence."""
+    return Fingerprint.of_text(_TEMPLATE_MARK.sub("\n\n", text))
 
 
 def _answer_positions(messages: list[MessageRecord], added: int) -> list[int]:

@@ -633,6 +633,24 @@ def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) 
     assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0}]
 
 
+@pytest.mark.parametrize(
+    "template",
+    [
+        "<|im_start|>user\n{}<|im_end|>\n<|im_start|>assistant\n",
+        "<|start_header_id|>user<|end_header_id|>\n\n{}<|eot_id|><|start_header_id|>assistant<|end_header_id|>\n\n",
+        "<bos><start_of_turn>user\n{}<end_of_turn>\n<start_of_turn>model\n",
+        "<bos><|turn>user\n{}<turn|>\n<|turn>model\n",
+        "<s>[INST] <<SYS>>\nBe brief\n<</SYS>>\n{}[/INST]",
+        "<\uff5cUser\uff5c>{}<\uff5cAssistant\uff5c>",
+    ],
+)
+def test_a_problem_in_a_chat_template_is_recognised_as_learned(file: Callable[..., str], template: str) -> None:
+    prompt = "Write a function that adds up the even numbers of a vector<int>."
+    written = template.format(prompt)
+    data = read_data(file({**PAIR, "prompt": written}, {"text": f"{written}a"}), BASE, LONG, threading.Event())
+    assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0, 1}]
+
+
 def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
     (tmp_path / "a.csv").write_text("prompt,completion\nü,a\n", encoding="cp1252")
     assert "is read as Windows-1252" in read_data(str(tmp_path / "a.csv"), CHAT, LONG, threading.Event()).notes[0]
