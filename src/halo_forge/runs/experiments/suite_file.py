@@ -14,6 +14,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from pydantic import TypeAdapter, ValidationError
+
 from halo_forge._util.files import read_toml, stem
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.models.built_in import MODELS
@@ -130,12 +132,20 @@ def _merge(*layers: Mapping[str, Any]) -> dict[str, Any]:
     """Merge settings, later layers winning. ``greedy`` and settings that contradict it override each other."""
     settings: dict[str, Any] = {}
     for layer in layers:
-        if layer.get("greedy"):
+        if _parsed(bool, layer.get("greedy")):
             settings = {name: value for name, value in settings.items() if name not in ("samples", "temperature")}
-        elif layer.get("samples", 1) != 1 or layer.get("temperature", 0) != 0:
+        elif _parsed(int, layer.get("samples")) not in (None, 1) or _parsed(float, layer.get("temperature")):
             settings.pop("greedy", None)
         settings |= layer
     return settings
+
+
+def _parsed(kind: type, value: object) -> object:
+    """`value` as `RunSpec` will read it, which also takes "off" and "1"; ``None`` if it is missing or invalid."""
+    try:
+        return TypeAdapter(kind).validate_python(value)
+    except ValidationError:
+        return None
 
 
 @contextmanager

@@ -224,6 +224,17 @@ def test_one_sample_or_temperature_0_keeps_greedy() -> None:
     assert [(spec.samples_each, spec.sampling_settings().temperature) for spec in specs] == [(1, 0), (1, 0)]
 
 
+@pytest.mark.parametrize("entry", [{"samples": None}, {"temperature": None}, {"samples": "1"}, {"temperature": "0"}])
+def test_none_or_a_quoted_number_keeps_greedy(entry: dict[str, object]) -> None:
+    (spec,) = read_suite({"models": [{"model": "a", **entry}], "prompts": "demo", "greedy": True}).specs().values()
+    assert spec.greedy
+
+
+def test_greedy_that_is_switched_off_in_quotes_keeps_the_samples() -> None:
+    (spec,) = suite('samples = 3\nprompts = "demo"\nmodels = [{model = "a", greedy = "off"}]').specs().values()
+    assert (spec.greedy, spec.samples) == (False, 3)
+
+
 def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
     Path("evals").mkdir()
     Path("evals/hosts.txt").touch()
