@@ -230,6 +230,8 @@ def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str
     for number, raw in enumerate(section, 1):
         with within(f"entry {number} of {title}"):
             table = dict(raw) if isinstance(raw, Mapping) else {key: raw}
+            if misplaced := table.keys() & {"models", "benchmarks"}:  # in TOML, a key belongs to the table above it
+                raise UserError(f"{min(misplaced)} is a top-level key; move it above the first table")
             explicit_name = table.pop("name", None)
             entry = _parse_table(table, allowed, folder, "name")
             if key not in entry:

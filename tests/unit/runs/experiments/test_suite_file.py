@@ -98,6 +98,8 @@ def test_one_run_of_a_suite() -> None:
         ('models = ["x/a.gguf", "y/A.gguf"]', "entry 2 of models: it would share its files with the earlier 'a'"),
         ('[benchmarks]\nc = "a"\n"c++" = "b"', "entry 2 of benchmarks: it would share its files with the earlier 'c'"),
         ('models = [{model = "a.gguf", limit = 3}]', "limit is a setting of a benchmark"),
+        ('[[models]]\nmodel = "a"\nbenchmarks = ["demo"]', "benchmarks is a top-level key; move it above the first"),
+        ('[[benchmarks]]\nprompts = "demo"\nmodels = ["a"]', "models is a top-level key; move it above the first"),
         ('benchmarks = [{prompts = "demo", engine = "vllm"}]', "engine is a setting of a model"),
     ],
 )
