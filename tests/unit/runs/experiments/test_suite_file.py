@@ -98,6 +98,8 @@ def test_one_run_of_a_suite() -> None:
         ('models = ["x/a.gguf", "y/A.gguf"]', "entry 2 of models: it would share its files with the earlier 'a'"),
         ('[benchmarks]\nc = "a"\n"c++" = "b"', "entry 2 of benchmarks: it would share its files with the earlier 'c'"),
         ('models = [{model = "a.gguf", limit = 3}]', "limit is a setting of a benchmark"),
+        ('[[models]]\nmodel = "a"\nbenchmarks = ["demo"]', "benchmarks is a top-level key; move it above the first"),
+        ('[[benchmarks]]\nprompts = "demo"\nmodels = ["a"]', "models is a top-level key; move it above the first"),
         ('benchmarks = [{prompts = "demo", engine = "vllm"}]', "engine is a setting of a model"),
     ],
 )
@@ -222,6 +224,17 @@ def test_one_sample_or_temperature_0_keeps_greedy() -> None:
     models = [{"model": "a", "samples": 1}, {"model": "b", "temperature": 0}]
     specs = read_suite({"models": models, "benchmarks": ["demo"], "greedy": True}).specs().values()
     assert [(spec.samples_each, spec.sampling_settings().temperature) for spec in specs] == [(1, 0), (1, 0)]
+
+
+@pytest.mark.parametrize("entry", [{"samples": None}, {"temperature": None}, {"samples": "1"}, {"temperature": "0"}])
+def test_none_or_a_quoted_number_keeps_greedy(entry: dict[str, object]) -> None:
+    (spec,) = read_suite({"models": [{"model": "a", **entry}], "prompts": "demo", "greedy": True}).specs().values()
+    assert spec.greedy
+
+
+def test_greedy_that_is_switched_off_in_quotes_keeps_the_samples() -> None:
+    (spec,) = suite('samples = 3\nprompts = "demo"\nmodels = [{model = "a", greedy = "off"}]').specs().values()
+    assert (spec.greedy, spec.samples) == (False, 3)
 
 
 def test_a_list_of_servers_is_found_in_the_folder_of_the_suite() -> None:
