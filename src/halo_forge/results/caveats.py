@@ -342,7 +342,7 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
         what = f"the temperature is {temperature:g}, {usual}"
         yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=others)
-    elif hot and "sampling" in run.result.run:
+    elif hot and has_sampling_options(run.result.run):
         what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
         yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
 

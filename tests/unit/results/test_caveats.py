@@ -447,9 +447,14 @@ def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
     assert result(samples, prompt_style="completion").caveats[0].advice == "allow more with --max-tokens"
 
 
-def of_a_function(samples: list[JudgedSample]) -> Result:
+def of_a_function(samples: list[JudgedSample], problems: list[Problem] = PROBLEMS) -> Result:
     run = {**RUN, "model": {"name": "f", "engine": "function"}, "sampling": {"temperature": None}}
-    return summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, len(samples))
+    return summarize(ProblemSet("p", "here", tuple(problems)), samples, (1,), run, len(samples))
+
+
+def test_a_function_does_not_get_a_problems_own_temperature() -> None:
+    problems = [replace(problem, sampling=SamplingOverrides(temperature=2)) for problem in PROBLEMS]
+    assert kinds(of_a_function(all_right(outcome=Outcome.WRONG_ANSWER), problems)) == []
 
 
 def test_no_budget_is_advised_for_a_function_which_refuses_it() -> None:
