@@ -14,6 +14,7 @@ from enum import StrEnum
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.errors import option_of
+from halo_forge.models.messages import as_object
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
@@ -172,7 +173,7 @@ def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
 
 def has_completion_prompts(run: JSONObject) -> bool:
     """Whether the model of a run with these settings continued a text, instead of answering in a chat."""
-    return any((run.get(part) or {}).get("prompt_style") == PromptStyle.COMPLETION for part in ("model", "sampling"))
+    return PromptStyle.COMPLETION in (as_object(run.get(part)).get("prompt_style") for part in ("model", "sampling"))
 
 
 def remedy(fault: AnswerFault, result: Result) -> str:

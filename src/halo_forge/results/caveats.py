@@ -66,7 +66,7 @@ class _JudgedRun:
 
 def has_sampling_options(run: JSONObject) -> bool:
     """Whether options control a run's sampling, which they don't for a file of samples or a Python function."""
-    return "sampling" in run and as_object(run.get("model")).get("engine") != "function"
+    return isinstance(run.get("sampling"), dict) and as_object(run.get("model")).get("engine") != "function"
 
 
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:

@@ -231,6 +231,12 @@ def test_a_result_that_lists_no_caveats_has_those_of_its_other_keys() -> None:
     assert str(found[0]) == "A key is odd."
 
 
+@pytest.mark.parametrize("run", [{"sampling": None}, {"sampling": "greedy"}, {"model": "gpt", "sampling": {}}])
+def test_another_tools_settings_may_have_any_form(run: dict[str, Any]) -> None:
+    stored = {"pass_at_k": {}, "tokens": {"thinking_cut": 1, "truncated": 1}, "run": run}
+    assert [caveat.kind for caveat in caveats_of(Result.model_validate(stored))] == ["only_reasoning"]
+
+
 def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
     ended = judged(PROBLEMS[0], 0, text="Hm.</think>int main() {}")
     cut = judged(PROBLEMS[0], 1, finish_reason=FinishReason.LENGTH)
