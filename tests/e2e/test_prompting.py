@@ -105,6 +105,7 @@ def test_other_examples_are_another_run(ready: CommandLine) -> None:
         (("--think-budget", "9", "--prompt-style", "completion"), "--think-budget needs chat prompts"),
         (("--price-in", "1"), "--price-out is missing"),
         (("--price-in", "-1", "--price-out", "1"), "--price-in -1 is not valid"),
+        (("--price-in", "1e16", "--price-out", "1"), "--price-in 1e+16 is not valid"),
         (("--price-in", "1", "--price-out", "nan"), "--price-out nan is not valid"),
         (("--greedy", "--samples", "1"), "problem 'p2' has a temperature of 0.5 of its own"),
     ],
