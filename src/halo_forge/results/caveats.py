@@ -549,7 +549,7 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
-    if is_for_thinking and not run.is_later_try and not run.result.tokens.truncated:
+    if is_for_thinking and not run.result.tokens.truncated:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return "allow more with --think-budget"
