@@ -66,7 +66,7 @@ class _JudgedRun:
 
 def has_sampling_options(run: JSONObject) -> bool:
     """Whether options control a run's sampling, which they don't for a file of samples or a Python function."""
-    return "sampling" in run and as_object(run.get("model")).get("engine") != "function"
+    return isinstance(run.get("sampling"), dict) and as_object(run.get("model")).get("engine") != "function"
 
 
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
@@ -342,7 +342,7 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
         what = f"the temperature is {temperature:g}, {usual}"
         yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=others)
-    elif hot and "sampling" in run.result.run:
+    elif hot and has_sampling_options(run.result.run):
         what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
         yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
 
@@ -549,7 +549,7 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
-    if is_for_thinking and not run.is_later_try and not run.result.tokens.truncated:
+    if is_for_thinking and not run.result.tokens.truncated:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return "allow more with --think-budget"

@@ -231,6 +231,12 @@ def test_a_result_that_lists_no_caveats_has_those_of_its_other_keys() -> None:
     assert str(found[0]) == "A key is odd."
 
 
+@pytest.mark.parametrize("run", [{"sampling": None}, {"sampling": "greedy"}, {"model": "gpt", "sampling": {}}])
+def test_another_tools_settings_may_have_any_form(run: dict[str, Any]) -> None:
+    stored = {"pass_at_k": {}, "tokens": {"thinking_cut": 1, "truncated": 1}, "run": run}
+    assert [caveat.kind for caveat in caveats_of(Result.model_validate(stored))] == ["only_reasoning"]
+
+
 def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
     ended = judged(PROBLEMS[0], 0, text="Hm.</think>int main() {}")
     cut = judged(PROBLEMS[0], 1, finish_reason=FinishReason.LENGTH)
@@ -447,9 +453,14 @@ def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
     assert result(samples, prompt_style="completion").caveats[0].advice == "allow more with --max-tokens"
 
 
-def of_a_function(samples: list[JudgedSample]) -> Result:
+def of_a_function(samples: list[JudgedSample], problems: list[Problem] = PROBLEMS) -> Result:
     run = {**RUN, "model": {"name": "f", "engine": "function"}, "sampling": {"temperature": None}}
-    return summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, len(samples))
+    return summarize(ProblemSet("p", "here", tuple(problems)), samples, (1,), run, len(samples))
+
+
+def test_a_function_does_not_get_a_problems_own_temperature() -> None:
+    problems = [replace(problem, sampling=SamplingOverrides(temperature=2)) for problem in PROBLEMS]
+    assert kinds(of_a_function(all_right(outcome=Outcome.WRONG_ANSWER), problems)) == []
 
 
 def test_no_budget_is_advised_for_a_function_which_refuses_it() -> None:
