@@ -105,7 +105,7 @@ def _refuse_twin(result: Path) -> None:
     """The results ``v1.5`` and ``v1.5.json`` would have the same samples file, so only the first one may be made."""
     name = result_name(result)
     twin = result.parent / (f"{name}.json" if result.name == name else name)
-    if not os.path.lexists(result) and Output(twin, _is_result).is_ours():
+    if result_name(twin) == name and not os.path.lexists(result) and Output(twin, _is_result).is_ours():
         shown = quote_path(str(twin))
         raise StoreError(f"{quote_path(str(result))} would share its files with {shown}; choose another --output")
 

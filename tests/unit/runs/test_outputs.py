@@ -58,6 +58,12 @@ def test_no_file_of_a_result_replaces_an_input() -> None:
         declared(model="scripted:r.samples.jsonl")
 
 
+def test_a_result_with_the_extension_twice_has_files_of_its_own() -> None:
+    run(samples=1)
+    run(samples=2, output="r.json.json")
+    assert [len(read_lines(f"{name}.samples.jsonl")) for name in ("r", "r.json")] == [2, 4]
+
+
 def test_a_damaged_copy_of_the_problems_is_replaced() -> None:
     run(samples=1)
     copy = Path("r.problems.jsonl")
