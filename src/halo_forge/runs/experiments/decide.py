@@ -42,7 +42,7 @@ from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
-from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
 from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
@@ -365,10 +365,8 @@ def _check_complete(result: Result) -> None:
     expected = result.samples.total + result.unscored + result.missing  # without problems that exceed the context
     if result.total_missing or expected - result.total_unscored < _MIN_JUDGED_SHARE * expected:
         lacking = result.total_missing + result.total_unscored
-        raise EngineError(
-            f"no decision: {lacking} of {expected} samples of {result.name} have no "
-            "verdict; run the same command to resume"
-        )
+        reason = f"{lacking} of {expected} samples of {result.name} have no verdict"
+        raise EngineError(f"no decision: {reason}; {HOW_TO_RESUME}")
 
 
 def _comparable_problems(results: Sequence[Result]) -> list[str]:

@@ -385,7 +385,7 @@ def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch
 
 
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
-    resume = "have no verdict; run the same command to resume"
+    resume = "have no verdict; run the same command, without --fresh, to resume"
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
     assert refusal(decided, BAD, SAME, kind=EngineError) == f"no decision: 1 of 8 samples of bad {resume}"
 
