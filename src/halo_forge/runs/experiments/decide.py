@@ -88,6 +88,12 @@ def decide(
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
     listener(Planned(_plan(design, listener, cancel, dry_run=False)))
+    if settings.fresh:  # all at once, since a decision that stops at its baseline is resumed without --fresh
+        set_aside(design.folder / DECISION_FILE)
+        for side in design.sides:
+            if isinstance(side, SampledModel):
+                side.start_over()
+
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
@@ -115,8 +121,6 @@ def decide(
         more_problems = margin.more_problems(gaps, len(problem_ids), settles, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
-    if settings.fresh:
-        set_aside(design.folder / DECISION_FILE)
     write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
     if design.page is not None:
         write_comparison_page(design.page, comparison, listener)

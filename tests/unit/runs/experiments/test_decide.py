@@ -268,6 +268,26 @@ def test_a_started_decision_keeps_its_prompts_unless_it_is_fresh() -> None:
         assert ("note: the prompts are of revision 1, like those of the stored samples" in events.notes) is not fresh
 
 
+def test_a_fresh_decision_that_stops_at_its_baseline_resumes_without_the_old_samples() -> None:
+    def answer(messages: object) -> str:
+        return texts[0]
+
+    def stop(messages: object) -> str:
+        raise UserError("stopped")
+
+    settings = {"model_name": ["f", "g"], "output": "out", "max_samples": 1}
+    texts = [NO_CODE]
+    decided(answer, answer, **settings)
+    assert refusal(decided, stop, answer, fresh=True, **settings) == "stopped"
+    assert not Path("out/decision.json").exists()
+
+    texts = [RIGHT]
+    decision, _ = decided(answer, answer, **settings)
+    assert (decision.baseline.solved, decision.candidate.solved) == (8, 8)
+    assert read_json("out/decision.json.old-1")["decision"]["finding"] == "undecided"
+    assert (len(read_lines("out/g.samples.jsonl.old-1")), list(Path("out").glob("*.old-2"))) == (8, [])
+
+
 def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     run(model=BAD, samples=1, output=None, time_limit=1)  # its texts have to be judged again
     run(model=SAME, samples=1, output=None, seed=9)
