@@ -256,7 +256,7 @@ def _stored_result(model: Any) -> Result | None:
     if not is_result:
         return None
     results = load_results([path]).results
-    if not results:
+    if len(results) != 1:
         raise UserError(f"--model {quote_path(path)} is not the result of a run; give a result, or a model")
     return results[0]
 
@@ -296,7 +296,8 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     if output is None:
         return Path("results", name)
     folder = Path(output)
-    if output in ("-", "") or folder.suffix == ".json" or (os.path.exists(folder) and not folder.is_dir()):
+    is_file_name = folder.suffix == ".json" and not str(output).endswith("/")
+    if output in ("-", "") or ((is_file_name or os.path.exists(folder)) and not os.path.isdir(folder)):
         raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
     return folder
 

@@ -393,6 +393,13 @@ def test_the_default_folder_may_be_named_like_a_result() -> None:
     shutil.copy("p.jsonl", "q.json.jsonl")
     plan = plan_decision([BAD, GOOD], "q.json.jsonl", options(), Events(), threading.Event())
     assert plan.runs[0].output == "results/decide-bad-vs-good-q.json/bad.json"
+    assert planned(BAD, GOOD, output="q.json/").runs[0].output == "q.json/bad.json"
+
+
+def test_a_folder_that_is_named_like_a_result_does_not_stand_for_its_first() -> None:
+    for name, model in (("bad", BAD), ("same", SAME)):
+        run(model=model, samples=1, output=f"q.json/{name}.json")
+    assert refusal(planned, "q.json", GOOD).startswith("--model q.json is not the result of a run")
 
 
 def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch: pytest.MonkeyPatch) -> None:
