@@ -42,7 +42,7 @@ from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
-from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
 from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
@@ -88,6 +88,12 @@ def decide(
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
     listener(Planned(_plan(design, listener, cancel, dry_run=False)))
+    if settings.fresh:  # all at once, since a decision that stops at its baseline is resumed without --fresh
+        set_aside(design.folder / DECISION_FILE)
+        for side in design.sides:
+            if isinstance(side, SampledModel):
+                side.start_over()
+
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
@@ -115,8 +121,6 @@ def decide(
         more_problems = margin.more_problems(gaps, len(problem_ids), settles, planned[-1].alpha)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
-    if settings.fresh:
-        set_aside(design.folder / DECISION_FILE)
     write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
     if design.page is not None:
         write_comparison_page(design.page, comparison, listener)
@@ -252,7 +256,7 @@ def _stored_result(model: Any) -> Result | None:
     if not is_result:
         return None
     results = load_results([path]).results
-    if not results:
+    if len(results) != 1:
         raise UserError(f"--model {quote_path(path)} is not the result of a run; give a result, or a model")
     return results[0]
 
@@ -292,7 +296,8 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     if output is None:
         return Path("results", name)
     folder = Path(output)
-    if output in ("-", "") or folder.suffix == ".json" or (os.path.exists(folder) and not folder.is_dir()):
+    is_file_name = folder.suffix == ".json" and not str(output).endswith("/")
+    if output in ("-", "") or ((is_file_name or os.path.exists(folder)) and not os.path.isdir(folder)):
         raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
     return folder
 
@@ -365,10 +370,8 @@ def _check_complete(result: Result) -> None:
     expected = result.samples.total + result.unscored + result.missing  # without problems that exceed the context
     if result.total_missing or expected - result.total_unscored < _MIN_JUDGED_SHARE * expected:
         lacking = result.total_missing + result.total_unscored
-        raise EngineError(
-            f"no decision: {lacking} of {expected} samples of {result.name} have no "
-            "verdict; run the same command to resume"
-        )
+        reason = f"{lacking} of {expected} samples of {result.name} have no verdict"
+        raise EngineError(f"no decision: {reason}; {HOW_TO_RESUME}")
 
 
 def _comparable_problems(results: Sequence[Result]) -> list[str]:

@@ -268,6 +268,26 @@ def test_a_started_decision_keeps_its_prompts_unless_it_is_fresh() -> None:
         assert ("note: the prompts are of revision 1, like those of the stored samples" in events.notes) is not fresh
 
 
+def test_a_fresh_decision_that_stops_at_its_baseline_resumes_without_the_old_samples() -> None:
+    def answer(messages: object) -> str:
+        return texts[0]
+
+    def stop(messages: object) -> str:
+        raise UserError("stopped")
+
+    settings = {"model_name": ["f", "g"], "output": "out", "max_samples": 1}
+    texts = [NO_CODE]
+    decided(answer, answer, **settings)
+    assert refusal(decided, stop, answer, fresh=True, **settings) == "stopped"
+    assert not Path("out/decision.json").exists()
+
+    texts = [RIGHT]
+    decision, _ = decided(answer, answer, **settings)
+    assert (decision.baseline.solved, decision.candidate.solved) == (8, 8)
+    assert read_json("out/decision.json.old-1")["decision"]["finding"] == "undecided"
+    assert (len(read_lines("out/g.samples.jsonl.old-1")), list(Path("out").glob("*.old-2"))) == (8, [])
+
+
 def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     run(model=BAD, samples=1, output=None, time_limit=1)  # its texts have to be judged again
     run(model=SAME, samples=1, output=None, seed=9)
@@ -373,6 +393,13 @@ def test_the_default_folder_may_be_named_like_a_result() -> None:
     shutil.copy("p.jsonl", "q.json.jsonl")
     plan = plan_decision([BAD, GOOD], "q.json.jsonl", options(), Events(), threading.Event())
     assert plan.runs[0].output == "results/decide-bad-vs-good-q.json/bad.json"
+    assert planned(BAD, GOOD, output="q.json/").runs[0].output == "q.json/bad.json"
+
+
+def test_a_folder_that_is_named_like_a_result_does_not_stand_for_its_first() -> None:
+    for name, model in (("bad", BAD), ("same", SAME)):
+        run(model=model, samples=1, output=f"q.json/{name}.json")
+    assert refusal(planned, "q.json", GOOD).startswith("--model q.json is not the result of a run")
 
 
 def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -385,7 +412,7 @@ def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch
 
 
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
-    resume = "have no verdict; run the same command to resume"
+    resume = "have no verdict; run the same command, without --fresh, to resume"
     write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
     assert refusal(decided, BAD, SAME, kind=EngineError) == f"no decision: 1 of 8 samples of bad {resume}"
 
