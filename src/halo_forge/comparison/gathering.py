@@ -34,7 +34,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     """
     results, notes = load_results(sources)
     if not results:
-        raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
+        raise _too_few_error("no result", notes)
     subfolder_files = results_in_subfolders(results)
     if len(results) == 1:
         added = _comparable_files(results[0], subfolder_files, notes)
@@ -90,13 +90,18 @@ def _comparable_files(single_result: Result, subfolder_files: Sequence[str], not
     added = [file for file, other in _readable(subfolder_files).items() if not obstacles([single_result, other])]
     others = _show_files([file for file in subfolder_files if file not in added])
     if not added:
-        note = f" (unreadable or not comparable with it, in the folders below: {others})" if others else ""
-        raise ResultFileError(f"only {path} to compare{note}; name two result files or more, or a folder of them")
+        below = [f"unreadable or not comparable with it, in the folders below: {others}"] if others else []
+        raise _too_few_error(f"only {path}", notes + below)
     listed = _show_files(added)
     notes.append(f"only {path} was named, so it is compared with the results in the folders below: {listed}")
     if others:
         notes.append(f"left out, as unreadable or not comparable with {path}: {others}")
     return added
+
+
+def _too_few_error(found: str, notes: Sequence[str]) -> ResultFileError:
+    left_out = f" ({'; '.join(notes)})" if notes else ""
+    return ResultFileError(f"{found} to compare{left_out}; name two result files or more, or a folder of them")
 
 
 def _readable(files: Sequence[str]) -> dict[str, Result]:

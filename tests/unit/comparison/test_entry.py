@@ -69,6 +69,13 @@ def test_a_single_result_without_a_comparable_one_is_refused() -> None:
     assert refusal(gather, ["r/base.json"]) == f"only r/base.json to compare {below}; {advice}"
 
 
+def test_too_few_results_are_refused_with_the_notes_on_what_was_left_out() -> None:
+    write("r/base")
+    Path("r/tuned.run.json").write_text('{"problems": {}}')
+    assert "(r/tuned.json is left out, because its run is not finished)" in refusal(gather, ["r"])
+    assert "(r/tuned.run.json belongs to a run that has no result yet" in refusal(gather, ["r/tuned.run.json"])
+
+
 def test_a_pattern_gets_the_other_stages_of_its_training_in_order_unless_it_is_for_a_gate() -> None:
     pattern = as_pattern(write("r/cycle_2", "r/sft"))
     write("r/more/unrelated")
