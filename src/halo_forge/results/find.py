@@ -103,7 +103,7 @@ def is_unordered(sources: Sequence[ResultSource]) -> bool:
 
 
 def _unfinished_run(path: str) -> RunFiles | None:
-    files = files_of_run(path)
+    files = files_of_run(path) or files_of_run(os.path.realpath(path))  # a link, such as "latest.json"
     return files if files is not None and state_of(files) is not None else None
 
 

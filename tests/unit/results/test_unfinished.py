@@ -189,6 +189,18 @@ def test_a_finished_run_stays_finished_if_its_name_is_typed_without_the_extensio
         load_results([store.files.result.with_suffix("")], unfinished=True)
 
 
+def test_a_link_to_an_earlier_result_does_not_hide_its_unfinished_run(store: RunStore, tmp_path: Path) -> None:
+    store.write_result({"total": 1, "pass_at_k": {}})
+    store.write_pending(PENDING)
+    link = tmp_path / "latest.json"
+    link.symlink_to("x.json")
+    for source in (link, tmp_path):
+        (result,) = load_results([source], unfinished=True).results
+        assert result.unfinished is not None
+        (note,) = load_results([source]).notes
+        assert "is an earlier result" in note
+
+
 def test_a_folder_is_not_taken_for_the_run_of_the_same_name(store: RunStore, tmp_path: Path) -> None:
     (tmp_path / "x").mkdir()
     assert files_of_run(tmp_path / "x") is None
