@@ -28,6 +28,12 @@ def test_an_answer_that_is_only_an_end_token_is_empty() -> None:
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "kto") == "empty"
 
 
+@pytest.mark.parametrize("form", [SampleForm.SOLUTION, SampleForm.COMPLETION])
+def test_an_answer_that_is_only_thinking_is_empty(form: SampleForm) -> None:
+    judged = JudgedSample(Sample("p", 0, "<think>Let me", form), Verdict("p", 0, Outcome.NO_CODE, False), Times())
+    assert _why_unusable(Problem("p", "def one():\n", Language.PYTHON), judged, 1, "pairs") == "empty"
+
+
 def test_answers_without_code_are_not_the_same_program() -> None:
     problem = Problem("p", "Print 1.", Language.PYTHON)
     texts = ("I cannot do that.", "Sorry, but no.", "Sorry, but no.")

@@ -16,6 +16,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import ResultFileError, StoreError, quote_path, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
@@ -202,7 +203,7 @@ def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_f
         return Dropped.CUT_OFF
     if export_format == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
-    answer = without_special_tokens(split_thinking(sample)[1], problem.language)
+    answer = without_special_tokens(split_thinking(reclassify_completion(problem, sample))[1], problem.language)
     return None if answer.strip() else "empty"
 
 
