@@ -289,6 +289,12 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     assert not any("--rejudge" in note for note in events.notes)
 
 
+def test_reused_samples_keep_their_hardware_figures() -> None:
+    run(model=BAD, samples=1, output=None, hardware_metrics=True)
+    decided(BAD, SAME, max_samples=1, output="out")
+    assert read_json("out/bad.json")["hardware"] == read_json("results/bad-p.json")["hardware"] is not None
+
+
 def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
     before = files_in()
     change_problems(monkeypatch, a={"fault": "broken"})
