@@ -149,6 +149,7 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     for previous, cycle in pairwise(map(paths.cycle, range(1, cycles + 1))):
         if previous in untrained and cycle in untrained and not is_phase_complete(cycle.samples):
             set_aside_from(cycle.root, phase_outputs(cycle.samples))
+            cycle.selection.unlink(missing_ok=True)
 
     for test in paths.tests():
         outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now

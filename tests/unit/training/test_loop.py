@@ -353,7 +353,7 @@ def test_the_unfinished_samples_of_a_deleted_model_are_drawn_again(
     if is_sampled:
         drawn.result.write_text('{"missing": 0, "unscored": 0}')
     claim(place, PLAN)
-    assert drawn.run.exists() == is_kept
+    assert drawn.run.exists() == place.cycle(2).selection.exists() == is_kept
 
 
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
