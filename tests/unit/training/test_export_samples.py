@@ -13,6 +13,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable, open_index
 from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.exporting.writing import write_rows
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
@@ -48,6 +49,13 @@ def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = 
     answer = SelectedSample(problem, Sample("p", 0, text, form), True, SamplingSettings(prompt_style=style))
     (row,) = rows.kto([answer])
     return str(row.columns["completion"][0]["content"])
+
+
+def test_a_private_file_stays_private_when_it_is_overwritten(tmp_path: Path) -> None:
+    output = tmp_path / "data.jsonl"
+    output.touch(mode=0o400)
+    write_rows([b"{}\n"], tmp_path, output, print)
+    assert (output.read_text(), output.stat().st_mode & 0o777) == ("{}\n", 0o400)
 
 
 def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
