@@ -23,6 +23,7 @@ from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.store.ownership import declare
 from halo_forge.training import phases
+from halo_forge.training.conversations import Encoded
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
 from halo_forge.training.examples import Example, write_examples
@@ -209,6 +210,7 @@ def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     first.root.mkdir()
     first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
     first.selection.write_text(json.dumps({"kept": kept}))
+    first.examples.touch()
     return first.samples
 
 
@@ -220,6 +222,18 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     drawn(tmp_path, kept=kept, unscored=5)
     cycles(replace(PLAN, revision=1), tmp_path).draw(1)
     assert len(specs) == runs
+
+
+def test_deleted_examples_are_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ours, first = cycles(PLAN, tmp_path), RunPaths(tmp_path).cycle(1)
+    drawn(tmp_path, kept=1, unscored=0)
+    first.examples.unlink()
+    monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
+    monkeypatch.setattr(Cycles, "_select", lambda *_: TrainingSelection((candidate("a", 0),), {}))
+    monkeypatch.setattr(Cycles, "_encode", lambda *_: Encoded([Example((1,), (2,), "a", 1, 0)]))
+    monkeypatch.setattr(Cycles, "_train", lambda *_: None)
+    ours.train(1)
+    assert first.examples.exists()
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -297,8 +297,9 @@ class Cycles:
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
-    """How many samples a cycle has selected so far."""
-    return json.loads(cycle_paths.selection.read_bytes())["kept"] if cycle_paths.selection.exists() else 0
+    """How many samples a cycle has selected so far. It has to select again if its examples were deleted."""
+    is_selected = cycle_paths.selection.exists() and cycle_paths.examples.exists()
+    return json.loads(cycle_paths.selection.read_bytes())["kept"] if is_selected else 0
 
 
 def run(cycles: Cycles, resume_count: int) -> JSONObject:
