@@ -48,7 +48,7 @@ DESCRIPTIONS = {
     AnswerFault.REPEATS_PROMPT: "repeat the question instead of answering it",
     AnswerFault.NO_BODY: "leave the function without a body",
     AnswerFault.LOOPS: "repeat themselves until they are cut off",
-    AnswerFault.CHAT_AS_COMPLETION: "are chat answers and not completions, so their code blocks were judged",
+    AnswerFault.CHAT_AS_COMPLETION: "are chat answers and not completions",
 }
 """Each completes "5 of 16 samples …"."""
 

@@ -353,6 +353,8 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
     for fault, affected in by_frequency(run.symptoms.answer_faults):
         if affected.samples >= min_samples:
             what = f"{run.share(affected)} {answer_faults.DESCRIPTIONS[fault]}"
+            if fault is AnswerFault.CHAT_AS_COMPLETION and run.result.setting("protocol") is None:
+                what += ", so their code blocks were judged"
             yield _on_samples(fault.value, affected, what, answer_faults.remedy(fault, run.result))
 
 

@@ -129,6 +129,14 @@ def test_the_remedy_names_what_completions_refuse(fault: AnswerFault, settings: 
     assert f"--prompt-style completion without {option}" in remedy(fault, Result(pass_at_k={}, run=run))
 
 
+@pytest.mark.parametrize("run", [{}, {"protocol": {"name": "evalplus"}}])
+def test_a_protocol_does_not_judge_the_code_block_of_a_completion(run: dict[str, Any]) -> None:
+    samples = [judged(f"Sure!\n```python\n{STUB}    return {index}\n```", index, **COMPLETION) for index in range(3)]
+    caveats = summarize(ProblemSet("p", "here", (CODE,)), samples, (1,), {"model": {}, **run}, 3).caveats
+    (caveat,) = (caveat for caveat in caveats if caveat.kind == AnswerFault.CHAT_AS_COMPLETION)
+    assert ("code blocks were judged" in caveat.what) is not bool(run)
+
+
 def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
     loops = [judged(LOOP, index, **CUT) for index in range(5)]
     ended = judged("    return 0\nThe function", 5, **CUT, **COMPLETION)
