@@ -81,3 +81,5 @@ def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
         yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
     if config.max_cost is not None and not (spec.price_in or spec.price_out):
         yield f"its cost limit of ${config.max_cost:g} has no effect, because the run has no prices for tokens"
+    elif config.max_cost is not None and callable(spec.model):
+        yield f"its cost limit of ${config.max_cost:g} has no effect, because a function does not count its tokens"

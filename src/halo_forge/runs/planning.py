@@ -160,7 +160,7 @@ class Workload:
         prices, agent = self.spec.prices, self.agent
         written = prompt_tokens if prices and (prices.cache_write or 0) > prices.prompt else None  # the worst case
         bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens, cache_write=written))]
-        if agent is not None and agent.max_cost is not None:
+        if agent is not None and agent.max_cost is not None and not callable(self.spec.model):
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)
 

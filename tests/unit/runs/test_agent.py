@@ -105,6 +105,9 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     unused = ["note: --agent-config: its cost limit of $2 has no effect, because the run has no prices for tokens"]
     assert settings_of(agent_config="c.yaml", max_steps=3, sampling="model")[1] == unused
     assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, model=str)[1] == unused
+    assert settings_of(agent_config="c.yaml", price_in=1, price_out=2, model=str)[1] == [
+        "note: --agent-config: its cost limit of $2 has no effect, because a function does not count its tokens"
+    ]
     assert settings_of(agent_config="c.yaml", price_in=1, price_out=2)[1] == [
         "note: --agent-config: it sets no temperature; add --sampling model to use the model's own, "
         "as mini-swe-agent does"

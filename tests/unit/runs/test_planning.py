@@ -105,6 +105,11 @@ def test_the_cost_is_the_lower_of_the_tokens_and_the_cost_limits(max_cost: float
     assert plan_of(work, context, STORED).cost == pytest.approx(cost)
 
 
+def test_a_cost_limit_does_not_bound_the_cost_of_a_function() -> None:
+    run_spec = spec(model=str, price_in=1, price_out=2)
+    assert plan_of(Workload(run_spec, run_spec.sampling_settings(), [A], replace(AGENT, max_cost=1))).cost is None
+
+
 def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     work = workload(A, solver=AGENT, max_tokens=300, price_in=1000, price_out=2000)
     first = 200 + estimated_tokens(kind_of(A).describe(A))
