@@ -8,9 +8,10 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.runs.identity import FORMAT
@@ -23,7 +24,7 @@ from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
 from halo_forge.training.outputs import phase_outputs
 from halo_forge.training.phases import is_complete as is_phase_complete
-from halo_forge.training.plan import SPLITS, Plan, RunPaths
+from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
@@ -145,16 +146,20 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
         set_aside_from(cycle.root, phase_outputs(cycle.dev))
         set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
 
-    # A model that is trained again may get other weights, with which the next cycle's sampling can't be resumed.
-    for previous, cycle in pairwise(map(paths.cycle, range(1, cycles + 1))):
-        if previous in untrained and cycle in untrained and not is_phase_complete(cycle.samples):
-            set_aside_from(cycle.root, phase_outputs(cycle.samples))
+    for samples in outdated_samples(map(paths.cycle, range(1, cycles + 1))):
+        set_aside_from(samples.parent, phase_outputs(samples))
 
     for test in paths.tests():
         outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now
         if not is_complete(paths.sham.root):
             outdated += phase_outputs(test.sham_result)
         set_aside_from(test.root, outdated)
+
+
+def outdated_samples(cycles: Iterable[CyclePaths]) -> list[Path]:
+    """The unfinished results that can't be resumed, because their model is trained again and may get other weights."""
+    orphans = (cycle for parent, cycle in pairwise(cycles) if not is_complete(parent.root))
+    return [cycle.samples for cycle in orphans if not (is_complete(cycle.root) or is_phase_complete(cycle.samples))]
 
 
 def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> None:

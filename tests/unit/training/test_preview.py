@@ -13,6 +13,7 @@ import pytest
 from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
 from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.store.resume import StoredProgress
 from halo_forge.training import done_marker
 from halo_forge.training import plan as plans
 from halo_forge.training.job import Speeds
@@ -21,6 +22,7 @@ from halo_forge.training.raft import execute
 from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preview
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.trial import Trial
+from halo_forge.types import SampleKeys
 from halo_forge.types.events import ignore
 from halo_forge.types.plan import EnginePlan
 from support.comparing import write_result
@@ -101,6 +103,24 @@ def test_the_tests_of_a_deleted_model_are_planned_again(tmp_path: Path, deleted:
         (tmp_path / name).mkdir(exist_ok=True)
         (tmp_path / name / done_marker.NAME).write_text('{"files": {}}')
     assert [run.title for run in preview(setup).runs if run.completion_tokens] == left
+
+
+@pytest.mark.parametrize(("is_trained", "missing", "generated"), [(True, 1, 1), (False, 0, 1), (False, 1, 0)])
+def test_unfinished_samples_of_a_deleted_model_are_planned_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_trained: bool, missing: int, generated: int
+) -> None:
+    setup = set_up(tmp_path)
+    stored = StoredProgress(SampleKeys([(setup.plan.train[0], 0)]), SampleKeys())
+    monkeypatch.setattr("halo_forge.training.raft.preview.peek", lambda _: stored)
+    first, second = setup.paths.cycle(1), setup.paths.cycle(2)
+    first.root.mkdir()
+    second.root.mkdir()
+    second.samples.write_text(json.dumps({"missing": missing, "unscored": 0}))
+    if is_trained:
+        done_marker.mark_complete(first.root, [])
+
+    runs = preview(replace(setup, plan=replace(setup.plan, cycles=2))).runs
+    assert [run.generated for run in runs if run.title.endswith("samples")] == [1, generated]
 
 
 def test_a_set_in_another_language_is_planned_without_the_system_prompt(tmp_path: Path) -> None:

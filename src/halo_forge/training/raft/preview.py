@@ -42,7 +42,7 @@ from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
 from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
-from halo_forge.training.resume import check_resumable
+from halo_forge.training.resume import check_resumable, outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.training.teacher import for_teacher
@@ -94,6 +94,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     if fresh and plan.greedy_test is None and not agent:  # the stored run does not show whether this model thinks
         plan = replace(plan, greedy_test=True)
     cycles = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+    outdated = outdated_samples(cycles)
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
@@ -101,6 +102,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
         trainings = {"dev": [CyclePaths(output.parent)], "final": cycles, "sham": [*cycles, paths.sham]}
         is_kept = not fresh and all(is_complete(training.root) for training in trainings.get(output.stem, ()))
+        is_kept = is_kept and output not in outdated
         run = workload.plan(title, output, engine, peek(RunFiles.of(output)) if is_kept else StoredProgress())
         if is_kept and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
