@@ -210,7 +210,7 @@ def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     first.root.mkdir()
     first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
     first.selection.write_text(json.dumps({"kept": kept}))
-    first.examples.touch()
+    write_examples(first.examples, [Example((1,), (2,), "a", 1, index) for index in range(kept)])
     return first.samples
 
 
@@ -224,16 +224,20 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
-def test_deleted_examples_are_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("size", [None, 0, 20], ids=["deleted", "a line is missing", "a line is cut"])
+def test_lost_examples_are_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int | None) -> None:
     ours, first = cycles(PLAN, tmp_path), RunPaths(tmp_path).cycle(1)
     drawn(tmp_path, kept=1, unscored=0)
+    examples = first.examples.read_bytes()
     first.examples.unlink()
+    if size is not None:
+        first.examples.write_bytes(examples[:size])
     monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
     monkeypatch.setattr(Cycles, "_select", lambda *_: TrainingSelection((candidate("a", 0),), {}))
     monkeypatch.setattr(Cycles, "_encode", lambda *_: Encoded([Example((1,), (2,), "a", 1, 0)]))
     monkeypatch.setattr(Cycles, "_train", lambda *_: None)
     ours.train(1)
-    assert first.examples.exists()
+    assert first.examples.read_bytes() == examples
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,13 +25,13 @@ from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
 from halo_forge.store import files
-from halo_forge.store.lines import encode_document
+from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, Unlearnable, remark_lines
 from halo_forge.training.enums import KeepMerged, References
 from halo_forge.training.episodes import encode_episode
-from halo_forge.training.examples import context_length, from_teacher, to_example, write_examples
+from halo_forge.training.examples import Example, context_length, from_teacher, to_example, write_examples
 from halo_forge.training.further_tests import further_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
@@ -297,9 +297,10 @@ class Cycles:
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
-    """How many samples a cycle has selected so far. It has to select again if its examples were deleted."""
-    is_selected = cycle_paths.selection.exists() and cycle_paths.examples.exists()
-    return json.loads(cycle_paths.selection.read_bytes())["kept"] if is_selected else 0
+    """How many samples a cycle has selected so far. It has to select again if examples were lost."""
+    kept: int = json.loads(cycle_paths.selection.read_bytes())["kept"] if cycle_paths.selection.exists() else 0
+    examples = [example for _, example in decode_lines(cycle_paths.examples, partial(decode_as, Example))]
+    return kept if len(examples) >= kept and None not in examples else 0  # an episode may have several examples
 
 
 def run(cycles: Cycles, resume_count: int) -> JSONObject:
