@@ -37,6 +37,7 @@ from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import set_aside
+from halo_forge.store.resume import peek
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainingStep, TrainSettings, memory_advice
@@ -299,7 +300,10 @@ class PhaseRunner:
         self.listener(event)
 
     def _is_done(self, output: Path) -> bool:
-        return is_complete(output) and not self._needs_rejudging(output)
+        if not is_complete(output) or self._needs_rejudging(output):
+            return False
+        counted: int = json.loads(output.read_bytes()).get("samples", {}).get("total", 0)
+        return len(peek(RunFiles.of(output)).judged) >= counted  # the summary reads the samples too
 
     def _needs_rejudging(self, output: Path) -> bool:
         identity = read_identity(RunFiles.of(output))

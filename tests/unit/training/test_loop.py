@@ -204,6 +204,17 @@ def test_what_is_complete_is_not_done_again(
     assert bool(called) is not complete
 
 
+@pytest.mark.parametrize("stored", [0, 1, 2])
+def test_a_phase_that_has_lost_samples_is_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int) -> None:
+    called, output = executed(monkeypatch, missing=0), tmp_path / "x.json"
+    output.write_text('{"missing": 0, "unscored": 0, "samples": {"total": 2}}')
+    if samples := [candidate("a", index) for index in range(stored)]:
+        lines = (encode_judged(JudgedSample(one.sample, one.verdict, Times())) for one in samples)
+        RunFiles.of(output).samples.write_bytes(b"".join(lines))
+    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(2, 0.8), 7, output)
+    assert bool(called) is (stored < 2)
+
+
 def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     """The result of a first cycle that has selected its samples."""
     first = RunPaths(tmp_path).cycle(1)
