@@ -15,6 +15,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import PurePosixPath
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
@@ -204,29 +205,6 @@ KNOWN_FLAGS = (
 # The linker plugin is only needed for link-time optimisation, and loading it takes time.
 FAST_LINK = ("-fno-use-linker-plugin", "-B{warm}/")
 
-# Builds the directory that `fast_linking` describes. Arguments: COMPILER SOURCE OMITTED_LIBRARY...
-_PREPARE_LINKING_SCRIPT = """\
-fail='echo "$0" >&2; exit 1'  # a function that ends all would need braces, which are marks here
-compiler=$0 source=$1; shift; umask 022
-ld=$(command -v "$("$compiler" -print-prog-name=ld)")
-"$compiler" -v 2>&1 | grep -q '^gcc version' || exec sh -c "$fail" 'it is not GNU C'
-"$ld" --version | grep -q '^GNU ld ' || exec sh -c "$fail" 'its linker is not GNU ld'
-case "$("$compiler" -print-sysroot)$("$ld" --print-sysroot)" in
-    '' | / | //) ;;
-    *) exec sh -c "$fail" 'it has a system of its own' ;;
-esac
-mkdir linking
-for name in libc.so libm.so; do
-    found=$("$compiler" -print-file-name=$name)
-    grep -q '^/[*] GNU ld script' "$found" || continue
-    sed -E 's/AS_NEEDED *[(][^)]*[)]//g' "$found" >linking/$name
-done
-for name; do echo '/* GNU ld script: nothing */' >linking/$name.so; done
-ln -s "$ld" linking/collect2
-"$compiler" -o plain "$source" -lm && "$compiler" -fno-use-linker-plugin "-B$PWD/linking/" -o quick "$source" -lm &&
-    [ "$(cksum <plain)" = "$(cksum <quick)" ] || exec sh -c "$fail" 'it links in another way'
-"""
-
 
 def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
     """Prepare a directory that makes linking faster. The compiler searches it first for libraries and the linker.
@@ -240,9 +218,8 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
         source: a program, which must be identical after a fast and a normal compile.
         omitted: libraries that are left out completely.
     """
-    return PrecompileSpec(
-        source, compile=("/bin/sh", "-c", _PREPARE_LINKING_SCRIPT, compiler, "{source}", *omitted), product="linking/"
-    )
+    script = shell_script(__package__, "prepare_linking.sh")
+    return PrecompileSpec(source, compile=("/bin/sh", "-c", script, compiler, "{source}", *omitted), product="linking/")
 
 
 def with_compiler(gcc: CompiledLanguage, compiler: Tool, *arguments: str) -> CompiledLanguage:

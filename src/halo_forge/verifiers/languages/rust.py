@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
@@ -117,26 +118,6 @@ def _without_unused_crates(text: str, program: str, prompt: str) -> str:
     return _USE.sub(keep_if_used, text)
 
 
-# Creates a package for the answer. Its dependencies are the crates that the answer mentions and that are installed as
-# Debian packages. They are built again for each answer, which may take a few seconds.
-_CARGO_BUILD_SCRIPT = """\
-cargo=$0 rustc=$1 cc=$2 source=$3; shift 3
-mkdir src .cargo; cp "$source" src/main.rs
-printf '[source.crates-io]\\nreplace-with = "system"\\n[source.system]\\ndirectory = "%s"\\n' \\
-    /usr/share/cargo/registry >.cargo/config.toml
-printf '[package]\\nname = "program"\\nversion = "0.0.0"\\nedition = "2021"\\n[dependencies]\\n' >Cargo.toml
-for place in /usr/share/cargo/registry/*/; do
-    [ -d "$place" ] || continue  # there are none
-    crate=$(basename "$place" | sed -E 's/-[0-9]+[.].*$//'); name=$(echo "$crate" | tr - _)
-    grep -qxF "$crate = \\"*\\"" Cargo.toml && continue  # several versions are installed; cargo takes the newest
-    grep -qE "(^|[^A-Za-z0-9_])$name(::|;| as )" "$source" && echo "$crate = \\"*\\"" >>Cargo.toml
-done
-export CARGO_HOME=$PWD/.cargo CARGO_TARGET_DIR=target CARGO_BUILD_JOBS=2 RUSTC=$rustc
-export RUSTFLAGS="--cap-lints=allow -C linker=$cc"
-"$cargo" build --offline --quiet --color never "$@" && cp target/*/program program
-"""
-
-
 def _resolve_rustup(on_path: Path) -> Path:
     """The real path of a tool, because PATH often has rustup's launcher, which needs the user's home directory."""
     sysroot = subprocess.run(
@@ -159,7 +140,7 @@ _RUSTC = Tool("rustc", "apt install rustc", locate=_resolve_rustup)
 _CC = Tool("cc", "apt install gcc libc6-dev")
 _RUSTC_START = ("{rustc}", "--crate-type=bin", "--cap-lints=allow", "--error-format=human", "--color=never")
 _RUSTC_END = ("{flags}", "-C", "linker={cc}", "-o", "program", "{source}")
-_CARGO_START = ("/bin/sh", "-c", _CARGO_BUILD_SCRIPT, "{cargo}", "{rustc}", "{cc}", "{source}")
+_CARGO_START = ("/bin/sh", "-c", shell_script(__package__, "cargo_build.sh"), "{cargo}", "{rustc}", "{cc}", "{source}")
 # With tests, an integer overflow panics, as in `cargo test` and MultiPL-E. Otherwise it wraps, as in online judges.
 _RUSTC_FOR_TESTS = (*_RUSTC_START, "-C", "overflow-checks=on", *_RUSTC_END)
 _CARGO_FOR_TESTS = (*_CARGO_START, "--config", "profile.release.overflow-checks=true", "{flags}")
