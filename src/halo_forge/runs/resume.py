@@ -49,6 +49,15 @@ def started_run(files: RunFiles) -> JSONObject:
         return stored if stored and files_with_work(files) else {}
 
 
+def start_over(spec: RunSpec) -> RunSpec:
+    """Apply ``--fresh`` now to a run that starts later. Returns the spec to start it with."""
+    files = RunFiles.of(Path(str(spec.output)))
+    if not (identity := read_identity(files)):
+        return spec
+    RunStore.open(files.result, identity, fresh=True).close()
+    return spec.model_copy(update={"fresh": False})
+
+
 def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     """The revision of the prompts with which to resume the runs at these result files; ``None`` if none was started."""
     for output in outputs:

@@ -32,7 +32,7 @@ from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import OLD_VERDICTS_NOTE
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.program.definition import read_program
-from halo_forge.store import RunFiles, RunStore
+from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
@@ -59,13 +59,6 @@ class SampledModel:
     earlier: Sequence[RunFiles]
     _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
     _is_copy: bool = field(default=False, init=False)
-
-    def start_over(self) -> None:
-        """Move the samples of the model's run to a backup now, and not only in its first stage."""
-        files = RunFiles.of(Path(str(self.spec.output)))
-        if identity := read_identity(files):
-            RunStore.open(files.result, identity, fresh=True).close()
-            self.spec = self.spec.model_copy(update={"fresh": False})
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""

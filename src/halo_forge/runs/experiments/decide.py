@@ -43,7 +43,7 @@ from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
-from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
+from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
@@ -92,7 +92,7 @@ def decide(
         set_aside(design.folder / DECISION_FILE)
         for side in design.sides:
             if isinstance(side, SampledModel):
-                side.start_over()
+                side.spec = start_over(side.spec)
 
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):

@@ -37,7 +37,7 @@ from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, write_file
 from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import stored_prompt_revision
+from halo_forge.runs.resume import start_over, stored_prompt_revision
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.ownership import Output, declare, head_matches
 from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
@@ -84,6 +84,9 @@ def run_suite(
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
+    if fresh:  # all at once, since a suite that stops is resumed without --fresh
+        specs = {cell: start_over(spec) for cell, spec in specs.items()}
+
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]

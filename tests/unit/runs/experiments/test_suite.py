@@ -91,12 +91,32 @@ def test_each_model_runs_on_each_benchmark_once(calls: list[Any]) -> None:
 def test_a_complete_cell_runs_again_if_the_user_asks_or_its_result_has_changed(calls: list[Any]) -> None:
     measured(suite(BAD))
     for option in ("fresh", "rejudge"):
-        measured(suite(BAD), **{option: True})
-        assert (calls[-1].fresh, calls[-1].rejudge) == (option == "fresh", option == "rejudge")
+        assert cells(measured(suite(BAD), **{option: True})[1]) == ["[1/1] bad on p"]
+        assert calls[-1].rejudge == (option == "rejudge")
+    assert Path("out/p/bad.json.old-1").exists()
     assert cells(measured(suite(BAD, retry_refused=True))[1]) == ["[1/1] bad on p"]
     with Path("out/p/bad.json").open("a") as file:
         file.write("\n")
     assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p"]
+
+
+def test_a_fresh_suite_that_stops_in_its_first_cell_resumes_without_the_old_results() -> None:
+    def answer(messages: object) -> str:
+        return texts[0]
+
+    def stop_in_first_cell(event: object) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    both = suite(BAD, {"name": "f", "model": answer}, samples=1)
+    texts, cancel = [NO_CODE], threading.Event()
+    measured(both)
+    with pytest.raises(Cancelled):
+        run_suite(both, stop_in_first_cell, cancel, fresh=True)
+
+    texts = [RIGHT]
+    assert measured(both)[0].results["f", "p"].solved == 2
+    assert (Path("out/p/f.samples.jsonl.old-1").exists(), list(Path("out/p").glob("*.old-2"))) == (True, [])
 
 
 def test_the_ranking_does_not_depend_on_the_order_of_the_benchmarks() -> None:
