@@ -47,11 +47,18 @@ def measure_curve(
 
     Returns the comparison in the order of the steps, and a line for each run that failed.
     """
-    page = declare_files(suite.with_outputs(None, html), suite.specs())
+    specs = suite.specs()
+    page = declare_files(suite.with_outputs(None, html), specs)
+    if redo.get("fresh"):  # first, or results of an earlier training would be in the table after resuming
+        folder = Path(str([*specs.values()][-1].output)).parent
+        for result in _stored_without_checkpoint(suite, folder):
+            for output in run_outputs(Path(result.path)):
+                set_aside(output.path)
     measured = run_suite(suite, listener, cancel, **redo)
 
     results = list(measured.results.values())
-    results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener, **redo)
+    if not redo.get("rejudge"):
+        results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener)
     metrics = parse_metrics(suite.shared.get("metrics"))
     comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)
     failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
@@ -91,23 +98,28 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
     return finished
 
 
-def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener, **redo: bool) -> list[Result]:
-    """The stored results of this run's checkpoints that the trainer has deleted (``save_total_limit``)."""
+def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
+    """The results in `folder` of this run's checkpoints that the trainer has deleted (``save_total_limit``)."""
     run = Path([*suite.models.values()][-1]["model"]).parent
-    kept = []
-    for file in Path(latest.path).parent.glob("checkpoint-*.json"):
+    results = []
+    for file in folder.glob("checkpoint-*.json"):
         if step_of(Path(file.stem)) is None or file.stem in suite.models or (run / file.stem).exists():
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
-            is_of_this_run = source.parent.resolve() == run.resolve()
-            is_usable = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
-            if is_of_this_run and redo.get("fresh"):  # or a result of an earlier training would be in the next table
-                for output in run_outputs(file):
-                    set_aside(output.path)
-            elif is_of_this_run and is_usable and not redo.get("rejudge") and not obstacles([latest, result]):
-                kept.append(result)
+            if source.parent.resolve() == run.resolve():
+                results.append(result)
+    return results
+
+
+def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener) -> list[Result]:
+    """The stored results of deleted checkpoints that can be compared with the `latest` one."""
+    kept = []
+    for result in _stored_without_checkpoint(suite, Path(latest.path).parent):
+        is_usable = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
+        if is_usable and not obstacles([latest, result]):
+            kept.append(result)
     if kept:
         names = ", ".join(result.name for result in _by_step(kept))
         listener(Note(f"note: the stored results of deleted checkpoints stay in the table: {names}"))

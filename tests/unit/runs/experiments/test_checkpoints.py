@@ -13,7 +13,7 @@ import pytest
 from halo_forge.cli.commands.benchmark import CheckpointsOptions
 from halo_forge.cli.handlers.suite import measure_folder
 from halo_forge.comparison import compare
-from halo_forge.errors import ModelError, UserError
+from halo_forge.errors import Cancelled, ModelError, UserError
 from halo_forge.models.base import ModelInfo
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
@@ -115,16 +115,24 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
         FakeEngine(info).install(monkeypatch)
         settings = {"prompts": "p.jsonl", "samples": 1, "workers": 1, "engine": "transformers"}
         suite = read_suite({**settings, "models": [info.source], "hardware_metrics": False})
-        comparison, _ = measure_curve(suite, None, print, threading.Event(), **redo)
+        comparison, _ = measure_curve(suite, None, print, cancel, **redo)
         return [row.result.name for row in comparison.rows]
 
     write_problems(["a"])
     monkeypatch.setattr("halo_forge.models.registry.missing_packages_for", lambda engine: [])
+    cancel = threading.Event()
     measured(900)
     shutil.rmtree("out")
     assert measured(100) == ["checkpoint-100", "checkpoint-900"]
     assert measured(100, fresh=True) == measured(100) == ["checkpoint-100"]
     assert Path("results/suite/p/checkpoint-900.samples.jsonl.old-1").exists()
+
+    shutil.rmtree("out")
+    cancel.set()
+    with pytest.raises(Cancelled):
+        measured(200, fresh=True)
+    cancel.clear()
+    assert measured(200) == ["checkpoint-200"]
 
 
 def stored(name: str, source: str, samples: int = 1) -> Result:
