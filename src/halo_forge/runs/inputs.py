@@ -104,7 +104,8 @@ def fitting_problems(
     if context is None or max(lengths) + _MIN_ANSWER_TOKENS <= context:
         return problems
     if not chosen.selection.fitting(context - _MIN_ANSWER_TOKENS).problems:
-        raise UserError(f"no problem of {problems.name} fits the context of {context:,} tokens; give a longer context")
+        selected = f"{pluralise(len(chosen.selection.problems), 'problem')} of {problems.name} would be sampled"
+        raise UserError(f"{selected}, but none fits the context of {context:,} tokens; give a longer context")
     too_long = [length for length in lengths if length + _MIN_ANSWER_TOKENS > context]
     left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
     listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))

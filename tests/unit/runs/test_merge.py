@@ -160,7 +160,7 @@ def test_a_shard_in_which_no_problem_fits_the_context_is_merged(monkeypatch: pyt
     assert result.run["problems"] == run()[0].run["problems"]
 
     engine.capabilities = Capabilities(context=100)
-    assert refusal(run_shards).startswith("no problem of p fits the context of 100 tokens")
+    assert refusal(run_shards).startswith("2 problems of p would be sampled, but none fits the context of 100")
 
 
 def test_shards_whose_servers_got_different_prompts_are_refused() -> None:
