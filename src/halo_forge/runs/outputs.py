@@ -25,6 +25,7 @@ from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 
 _MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
 _OUR_VERDICT = re.compile(rf"passed|timed out|not judged: |failed: ({'|'.join(Outcome)})\b")  # see `to_human_eval`
+_IS_PAGE = head_matches(rb'<meta name="generator" content="halo-forge ')
 _IS_SAMPLES = lines_with("problem_id", "index", "text", "times")
 
 
@@ -68,7 +69,7 @@ def run_outputs(result: Path) -> list[Output]:
         Output(files.pending, lines_with("run", "problems", "wanted")),
         Output(files.problems, lambda path: _is_copy_of_problems(files)),
         trackers_output(files),
-        Output(files.tries, lambda path: bool(files.of_all_tries()), is_folder=True),  # not ours without a try's record
+        Output(files.tries, lambda path: _is_folder_of_tries(files), is_folder=True),
     ]
     with store_errors(result):
         later_tries = files.of_all_tries()
@@ -99,6 +100,12 @@ def _is_copy_of_problems(files: RunFiles) -> bool:
     has_run = _record_output(files).is_ours() or Output(files.samples, _IS_SAMPLES).is_ours()
     keys = next(intact_lines(files.problems, decode_line), {}).keys()
     return has_run and keys >= {"id", "prompt", "language"} and keys.isdisjoint({"solution", "expected_output"})
+
+
+def _is_folder_of_tries(files: RunFiles) -> bool:
+    """Whether it has the record of a try, or else nothing but reports that ``--html`` has put there."""
+    contents = (path for path in files.tries.rglob("*") if not path.is_dir())
+    return bool(files.of_all_tries()) or {path.is_file() and _IS_PAGE(path) for path in contents} == {True}
 
 
 def _refuse_twin(result: Path) -> None:
@@ -140,7 +147,7 @@ def page_output(html: str | Path | None, name: str = "report", *, creates: Path 
     will_be_folder = Path(os.path.realpath(creates)).is_relative_to(os.path.realpath(html))
     page = Path(html, file_name) if will_be_folder else file_or_in_folder(str(html), file_name)
     check_writable(page.parent, f"--html {quote_path(str(html))}")
-    return Output(page, head_matches(rb'<meta name="generator" content="halo-forge '), "--html")
+    return Output(page, _IS_PAGE, "--html")
 
 
 def validate_figures_folder(figures: str | None) -> Path | None:

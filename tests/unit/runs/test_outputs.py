@@ -73,6 +73,13 @@ def test_a_damaged_copy_of_the_problems_is_replaced() -> None:
     assert copy.read_bytes() == intact
 
 
+def test_a_run_with_its_page_in_the_folder_of_tries_resumes() -> None:
+    for samples in (1, 2):
+        assert run(samples=samples, html="r.tries/pages/a.html")[0].samples.total == 2 * samples
+    Path("r.tries/notes.txt").write_text("mine")
+    assert refusal(run).startswith("r.tries exists, and is not recognised")
+
+
 def test_a_page_replaces_only_our_own_page() -> None:
     Path("x.html").write_text('<!doctype html>\n<meta name="generator" content="halo-forge 0.1.0">')
     pages = [declared(model="m", html=typed).page for typed in ("x.html", None, "new/")]
