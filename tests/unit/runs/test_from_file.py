@@ -13,10 +13,13 @@ import pyarrow
 import pyarrow.parquet
 import pytest
 
-from halo_forge.errors import SampleFileError
+from halo_forge.errors import Cancelled, SampleFileError
 from halo_forge.problems import load_problems
 from halo_forge.runs.execute import execute
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
+from halo_forge.store import RunStore
+from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Event, Progress
 from halo_forge.types.plan import EnginePlan, RunPlan
@@ -74,6 +77,23 @@ def test_the_samples_are_judged_and_reported_in_the_order_of_their_file() -> Non
         ("a", None, True),
         ("b", None, True),
     ]
+
+
+def test_the_earlier_result_is_exported_while_added_samples_are_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    def stop(*arguments: object) -> None:
+        raise Cancelled
+
+    lines = [{"task_id": "a", "solution": text} for text in ("print(1)", "print(2)")]
+    write_lines("s.jsonl", lines[:1])
+    run(samples_file="s.jsonl")
+    write_lines("s.jsonl", lines)
+    monkeypatch.setattr(RunStore, "write_result", stop)
+    with pytest.raises(Cancelled):
+        run(samples_file="s.jsonl")
+
+    export = ExportSpec(sources=["r.json"], output="x.jsonl", format="kto", prompts="p.jsonl")
+    done = export_data(export, Events(), threading.Event())
+    assert (len(read_lines("x.jsonl")), done.dropped) == (1, {"stored, but not counted in its result": 1})
 
 
 def test_the_file_may_grow_between_sessions_but_not_change() -> None:

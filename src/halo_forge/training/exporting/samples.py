@@ -32,7 +32,7 @@ from halo_forge.training.exporting.sources import ResultSource
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
-from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, Turn
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, SampleKey, Turn
 from halo_forge.types.episode import Ending
 from halo_forge.version import PROMPT_REVISION
 
@@ -105,16 +105,22 @@ class SampleIndex:
         scope = Scope(problems, result.setting("samples"))
         counts = result.problems or {}
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
+        is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts
+        newer = set[SampleKey]()
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, read_samples_file(files.samples)):
             stop_if_cancelled(cancel)
             sample = replace(judged.sample, token_ids=None)
             if sample.problem_id not in problems and (sample.problem_id in counts or self._spec.only is not None):
                 continue  # its problem is not selected
-            if not (sample.problem_id in problems if is_cycle else scope.has(sample.key)):
+            verdicts = scores[sample.problem_id, 0] + scores[sample.problem_id, 1]
+            if is_resumed and attempt == 1 and scope.has(sample.key) and verdicts == counts[sample.problem_id].n:
+                newer.add(sample.key)
+            is_counted = scope.has(sample.key) and sample.key not in newer
+            if not (sample.problem_id in problems if is_cycle else is_counted):
                 why = Dropped.NOT_JUDGED if judged.verdict.score is None else "stored, but not counted in its result"
                 self._dropped[str(why)] += 1
                 continue
-            if attempt == 1 and scope.has(sample.key):
+            if attempt == 1 and is_counted:
                 scores[sample.problem_id, judged.verdict.score] += 1
             if (problem := problems[sample.problem_id]).hash not in allowed_hashes:
                 self._dropped["of a problem whose pass can be forged"] += 1
