@@ -291,7 +291,8 @@ class _Reader:
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
             if messages := chatml_messages(prompt + completion):
-                turns = continued(messages[: prompt.count("<|im_end|>")], messages)
+                whole_in_prompt = [a for a, b in zip(chatml_messages(prompt), messages, strict=False) if a == b]
+                turns = continued(whole_in_prompt, messages)
             return self._conversation(replace(record, data={"messages": turns}))
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[_raw_fingerprint(prompt)])
 

@@ -28,7 +28,10 @@ _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_corre
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
-_CHATML_TURN = re.compile(r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:<\|im_end\|>|\Z)\s*", re.DOTALL)
+_CHATML_TURN = re.compile(  # a turn without its end token ends where the next one starts
+    r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:<\|im_end\|>|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\Z)\s*",
+    re.DOTALL,
+)
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 _INSIDE_WORD = re.compile(r"[\w.-]", re.ASCII)  # 4 is not the last word of 14, 0.4 or -4

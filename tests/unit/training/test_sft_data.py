@@ -201,6 +201,11 @@ def chatml(*turns: dict[str, str]) -> str:
             {"prompt": chatml(*TURNS[:4]) + "<|im_start|>assistant\n", "completion": "b"},
             [("[s:s][u:q][a:a][u:r]", "b|")],
         ),
+        ({"text": chatml(*TURNS[1:]).replace("a<|im_end|>", "a")}, [("[u:q]", "a|"), ("[u:q][a:a][u:r]", "b|")]),
+        (
+            {"prompt": chatml(*TURNS[:4]).replace("<|im_end|>", "") + "<|im_start|>assistant\n", "completion": "b"},
+            [("[s:s][u:q][a:a][u:r]", "b|")],
+        ),
         ({"input": '[{"role": "admin"}]', "output": "a"}, [('[u:[{"role": "admin"}]]', "a|")]),
         ({"text": f"<s>{chatml(*TURNS[:3])}<|im_end|>"}, [("[s:s][u:q]", "a|")]),
         ({"text": chatml(*TURNS[:3]).replace("\n", "\r\n")}, [("[s:s][u:q]", "a|")]),
