@@ -1,6 +1,7 @@
 """Which samples `data export` can use, and how it writes them."""
 
 import resource
+import shutil
 from collections import Counter
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable, open_index
 from halo_forge.training.exporting.spec import ExportSpec
-from halo_forge.training.exporting.writing import write_rows
+from halo_forge.training.exporting.writing import staging_folder, write_rows
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 
 
@@ -62,6 +63,15 @@ def test_a_private_file_stays_private_when_it_is_overwritten(tmp_path: Path) -> 
     output.touch(mode=0o400)
     write_rows([b"{}\n"], tmp_path, output, print)
     assert (output.read_text(), output.stat().st_mode & 0o777) == ("{}\n", 0o400)
+
+
+def test_the_folder_of_a_killed_export_is_removed_by_the_next(tmp_path: Path) -> None:
+    output = tmp_path / "data.jsonl"
+    with staging_folder(output) as folder:
+        shutil.copytree(folder, tmp_path / ".export-killed")
+    with staging_folder(output) as running, staging_folder(output):
+        assert (Path(running).exists(), (tmp_path / ".export-killed").exists()) == (True, False)
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:

@@ -50,8 +50,8 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
         if spec.is_of_a_set:
             all_rows = _rows_of_a_set(spec, dropped, listener)
         else:
-            all_rows = _rows_of_results(spec, Path(folder), dropped, listener, cancel)
-        count = write_rows(counted(all_rows), Path(folder), output, listener)
+            all_rows = _rows_of_results(spec, folder, dropped, listener, cancel)
+        count = write_rows(counted(all_rows), folder, output, listener)
     dropped = +dropped  # without the reasons whose count is 0
     return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(dropped))
 

@@ -7,7 +7,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -44,11 +44,10 @@ def data_output(path: Path) -> Output:
     return Output(path, lambda path: True)
 
 
-def staging_folder(output: Path) -> tempfile.TemporaryDirectory[str]:
+def staging_folder(output: Path) -> AbstractContextManager[Path]:
     """A temporary folder near `output`. The system's temp directory may be too small, or in memory."""
     existing = next(parent for parent in output.absolute().parents if os.path.exists(parent))
-    with files.store_errors(output):
-        return tempfile.TemporaryDirectory(prefix=".export-", dir=existing)
+    return files.scratch_folder(existing, ".export-")
 
 
 def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Listener) -> int:
