@@ -29,7 +29,8 @@ _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
 _SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(  # a turn without its end token ends where the next one starts
-    r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:<\|im_end\|>|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\Z)\s*",
+    r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)"
+    r"(?:<\|im_end\|>|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\Z)\s*",
     re.DOTALL,
 )
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation

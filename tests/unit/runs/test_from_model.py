@@ -219,9 +219,8 @@ def test_long_context_problems_that_do_not_fit_are_left_out(
     assert [request.prompt.id for request in engine.requests] == ["a test", "a"]
 
     engine.capabilities = Capabilities(context=999)
-    assert (
-        refusal(run)
-        == "3 problems of p would be sampled, but none fits the context of 999 tokens; give a longer context"
+    assert refusal(run) == (
+        "3 problems of p would be sampled, but none fits the context of 999 tokens; give a longer context"
     )
     assert refusal(run, limit=1).startswith("1 problem of p would be sampled, but none fits")
 
