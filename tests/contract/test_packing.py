@@ -33,6 +33,8 @@ import torch
 import transformers
 
 from halo_forge.models.directories import Checkpoint
+from halo_forge.models.gguf_export.convert import write_gguf
+from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, write_known_model
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers.load import read_config
@@ -216,6 +218,19 @@ def test_weights_that_are_no_numbers(small_directory: Path, tmp_path: Path) -> N
         model.save_pretrained(tmp_path)
     with pytest.raises(ModelError, match="infinite numbers or NaN"):
         export_gguf(tmp_path, tmp_path / "model.gguf", "f32")
+
+
+def test_a_file_gets_the_permissions_of_the_umask_or_of_its_predecessor(small_directory: Path, tmp_path: Path) -> None:
+    short_model("llama", small_directory, tmp_path)
+    file, umask = tmp_path / "model.gguf", os.umask(0o077)
+    try:
+        export_gguf(tmp_path, file)
+    finally:
+        os.umask(umask)
+    assert file.stat().st_mode & 0o777 == 0o600
+
+    write_gguf(Checkpoint(tmp_path), file, "F16", None, LlamaCppTools(None, threading.Event()), print)
+    assert file.stat().st_mode & 0o777 == 0o600
 
 
 def test_types_that_are_not_written(tmp_path: Path) -> None:

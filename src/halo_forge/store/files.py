@@ -221,6 +221,13 @@ def atomic_write(
         _sync_entry(path)
 
 
+def move_over(finished: Path, target: Path) -> None:
+    """Rename a finished file to `target`. It gets the permissions of the file that it replaces."""
+    with suppress(OSError):  # there is no file to replace, or the file system has no permissions
+        shutil.copymode(target, finished)
+    finished.replace(target)
+
+
 def _temporary_prefix(path: Path) -> str:
     """The start of the names of the temporary files for `path`. A plainer name could be that of a user's file."""
     return f".{hashlib.sha256(os.fsencode(path.name)).hexdigest()[:16]}-"

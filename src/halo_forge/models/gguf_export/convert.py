@@ -74,7 +74,7 @@ def write_gguf(
             converted, file = file, temp_dir / "quantized.gguf"
             tools.quantize(converted, file, quantization, imatrix)
         files.sync(file)
-        file.replace(target)
+        files.move_over(file, target)
 
 
 def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:

@@ -39,6 +39,7 @@ from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
 from halo_forge.models.prompt_style import GGUF_STYLE_KEY, style_description, trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.store.files import move_over
 
 Array = np.ndarray[Any, Any]
 
@@ -74,8 +75,7 @@ def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer
         with tempfile.TemporaryDirectory(dir=target.parent, prefix=f".{target.name}-") as staging:
             partial = Path(staging, target.name)
             _write_and_verify(directory, partial, file_type, tokenizer_from)
-            partial.chmod(0o644)
-            partial.replace(target)
+            move_over(partial, target)
     except OSError as error:
         raise ModelError(f"{target}: {error.strerror or error}; make room, or choose another place") from error
 

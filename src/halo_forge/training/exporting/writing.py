@@ -7,7 +7,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterable
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
@@ -73,9 +73,7 @@ def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Lis
             finished_file = _as_parquet(jsonl_path, irregular_columns) if output.name.endswith(PARQUET) else jsonl_path
             files.sync(finished_file)
             output.parent.mkdir(parents=True, exist_ok=True)
-            with suppress(OSError):  # there is no file to replace, or the file system has no permissions
-                shutil.copymode(output, finished_file)
-            finished_file.replace(output)
+            files.move_over(finished_file, output)
             if irregular_columns:
                 listener(Note(_DATASETS_VERSION_NOTE))
     return count
