@@ -7,7 +7,7 @@ from dataclasses import fields
 from pathlib import Path
 
 from halo_forge.cli.commands.export import ModelExportOptions
-from halo_forge.cli.terminal import out, print_json, with_progress
+from halo_forge.cli.terminal import out, print_json, program, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.errors import UserError, option_of
@@ -38,6 +38,9 @@ def run_export(options: ModelExportOptions) -> int:
     if export.decision is not None:
         console.print()
         console.print(render(export.decision))
+        if any("--prompt-style" in caveat for caveat in export.decision.comparison.caveats):
+            both = shlex.join(["--model", options.model, "--model", str(export.gguf), "--prompts", str(options.check)])
+            console.print(f"To try --prompt-style, add it to: {program()} benchmark decide {both}", soft_wrap=True)
     console.print()
     if export.decision is not None:
         console.print(f"decision {Path(export.decision.baseline.path).with_name(DECISION_FILE)}", soft_wrap=True)

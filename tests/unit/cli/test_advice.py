@@ -1,0 +1,43 @@
+"""A command's advice has to work with that command."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from halo_forge.cli.commands.export import ModelExportOptions
+from halo_forge.cli.commands.tools import CheckOptions
+from halo_forge.cli.handlers import data_check, models_export
+from halo_forge.comparison import side_by_side
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.interim import Evidence, Look, Question
+from halo_forge.errors import Cancelled
+from halo_forge.models.gguf_export.compare import PromptComparison
+from halo_forge.training.exporting.model import ModelExport
+from halo_forge.types import Caveat
+from support.comparing import result
+from support.running import write_problems
+from support.sandboxes import require_sandbox
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_problems("a")
+
+
+@pytest.mark.parametrize("option", ["--prompt-style", "--max-tokens"])
+def test_an_exports_check_names_the_command_that_has_the_advised_prompt_style(
+    option: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    caveats = [Caveat("other", "many answers are empty", f"give {option}")]
+    comparison = side_by_side([result(name, [(1, 0)] * 20).with_caveats(caveats) for name in "ab"])
+    look = Look(20, 1, 0.05)
+    decision = Decision(Question(None), (look,), (Evidence(look, 0, -0.1, 0.1, False),), comparison)
+    (gguf := Path("m.gguf")).touch()
+    export = ModelExport("m", gguf, PromptComparison((), (), ""), Path("Modelfile"), decision)
+    monkeypatch.setattr(models_export, "export_model", lambda *arguments: export)
+    models_export.run_export(ModelExportOptions(model="m", check="p.jsonl", margin=5))
+    command = "benchmark decide --model m --model m.gguf --prompts p.jsonl"
+    assert (command in capsys.readouterr().out) == (option == "--prompt-style")
