@@ -18,7 +18,7 @@ from halo_forge.training.exporting.model import ModelExport
 from halo_forge.types import Caveat
 from support.comparing import result
 from support.running import write_problems
-from support.sandboxes import require_sandbox
+from support.machine import require_sandbox
 
 
 @pytest.fixture(autouse=True)
@@ -41,3 +41,16 @@ def test_an_exports_check_names_the_command_that_has_the_advised_prompt_style(
     models_export.run_export(ModelExportOptions(model="m", check="p.jsonl", margin=5))
     command = "benchmark decide --model m --model m.gguf --prompts p.jsonl"
     assert (command in capsys.readouterr().out) == (option == "--prompt-style")
+
+
+def test_a_stopped_audit_is_not_resumed_with_fresh(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def stop(*arguments: object, **options: object) -> None:
+        raise Cancelled
+
+    require_sandbox()
+    monkeypatch.setattr(data_check, "audit_set", stop)
+    with pytest.raises(Cancelled):
+        data_check.check_set(CheckOptions(problem_set="p.jsonl", fresh=True, workers=1))
+    assert "without --fresh" in capsys.readouterr().err

@@ -26,6 +26,7 @@ from halo_forge.report.terminal import plain_table
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.outputs import file_or_in_folder, safe_name
+from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
 
@@ -59,7 +60,7 @@ def check_set(options: CheckOptions) -> int:
             with _progress(len(problems.problems), judging.tasks.activities) as show:
                 audits = audit_set(judging, files, show, cancel, with_mutants=options.mutants, fresh=options.fresh)
         except Cancelled:
-            note("stopped; the same command resumes from here")
+            note(f"stopped; {HOW_TO_RESUME}")
             raise
     for audit in audits:
         _show_failures(audit)
