@@ -57,4 +57,4 @@ def test_lengths_that_do_not_fit_the_context_are_left_out(halo: CommandLine, sma
     assert "left out, because the context has 1,000 tokens: 192 problems of 1,000 tokens or more" in answer.err
     result = halo.json("r.json")
     assert (answer.status, result["total"], result["missing"], result["unscored"]) == (0, 32, 0, 0)
-    assert "no problem of long-context fits" in halo(*run, "--engine-option", "context=256").complaint
+    assert "none fits the context of 256" in halo(*run, "--engine-option", "context=256").complaint
