@@ -17,8 +17,8 @@ from halo_forge.models.gguf_export.compare import PromptComparison
 from halo_forge.training.exporting.model import ModelExport
 from halo_forge.types import Caveat
 from support.comparing import result
-from support.running import write_problems
 from support.machine import require_sandbox
+from support.running import write_problems
 
 
 @pytest.fixture(autouse=True)
