@@ -7,7 +7,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
@@ -44,11 +44,10 @@ def data_output(path: Path) -> Output:
     return Output(path, lambda path: True)
 
 
-def staging_folder(output: Path) -> tempfile.TemporaryDirectory[str]:
+def staging_folder(output: Path) -> AbstractContextManager[Path]:
     """A temporary folder near `output`. The system's temp directory may be too small, or in memory."""
     existing = next(parent for parent in output.absolute().parents if os.path.exists(parent))
-    with files.store_errors(output):
-        return tempfile.TemporaryDirectory(prefix=".export-", dir=existing)
+    return files.scratch_folder(existing, ".export-")
 
 
 def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Listener) -> int:
@@ -74,9 +73,7 @@ def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Lis
             finished_file = _as_parquet(jsonl_path, irregular_columns) if output.name.endswith(PARQUET) else jsonl_path
             files.sync(finished_file)
             output.parent.mkdir(parents=True, exist_ok=True)
-            with suppress(OSError):  # there is no file to replace, or the file system has no permissions
-                shutil.copymode(output, finished_file)
-            finished_file.replace(output)
+            files.move_over(finished_file, output)
             if irregular_columns:
                 listener(Note(_DATASETS_VERSION_NOTE))
     return count
