@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
+from halo_forge.errors import StoreError
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document, read_lines
 from halo_forge.training import done_marker
@@ -53,9 +54,13 @@ class Checkpoints:
         self._example_count = sum(1 for _ in read_lines(job.examples))
 
     def latest(self) -> Checkpoint | None:
-        """The complete checkpoint with the most steps; ``None`` if there is none."""
+        """The intact checkpoint with the most steps; ``None`` if there is none."""
         candidates = []
-        for directory in filter(done_marker.is_complete, self.folder.glob("checkpoint-*")):
+        for directory in self.folder.glob("checkpoint-*"):
+            try:
+                done_marker.verify(directory)
+            except (StoreError, OSError):  # it is incomplete or damaged, or the first process is deleting it
+                continue
             record = json.loads((directory / _RECORD_FILE).read_bytes())
             if self._with_actual_steps(record["job"]) == self._with_actual_steps(self._identity):
                 steps = tuple(TrainingStep(**step) for step in record["steps"])

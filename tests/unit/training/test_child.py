@@ -154,6 +154,21 @@ def test_a_terminals_interrupt_is_for_the_parent(tmp_path: Path) -> None:
     assert heard == ["True\n"]
 
 
+@pytest.mark.parametrize("name", ["optimizer.pt", "halo-forge.json"])
+def test_a_checkpoint_with_a_damaged_file_of_the_right_size_is_not_resumed(tmp_path: Path, name: str) -> None:
+    (tmp_path / "examples.jsonl").write_text("{}\n")
+    checkpoints = Checkpoints(Job(tmp_path, tmp_path / "examples.jsonl", tmp_path, TrainSettings()))
+    checkpoint = Checkpoint(checkpoints.folder / "checkpoint-5", (), None, 1.0)
+    checkpoint.directory.mkdir(parents=True)
+    (checkpoint.directory / "optimizer.pt").write_text("state")
+    checkpoints.commit(checkpoint)
+    assert checkpoints.latest() == checkpoint
+
+    damaged = checkpoint.directory / name
+    damaged.write_bytes(bytes(damaged.stat().st_size))
+    assert checkpoints.latest() is None
+
+
 @pytest.mark.parametrize("is_resumed", [False, True])
 def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_resumed: bool
