@@ -32,6 +32,7 @@ _CHATML_TURN = re.compile(r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)(?:
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 _INSIDE_WORD = re.compile(r"[\w.-]", re.ASCII)  # 4 is not the last word of 14, 0.4 or -4
+_PYTHON_MESSAGES = re.compile(r"\[\{(?=.*'role': 'user')(?=.*'content': ).*\}\]", re.DOTALL)  # pandas writes such CSV
 
 NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
@@ -96,6 +97,8 @@ class Row:
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
+        if isinstance(question, str) and _PYTHON_MESSAGES.fullmatch(question):
+            raise UnreadableRow("the prompt is a list of messages in Python's syntax; save the table as JSONL")
         if is_blank(question) or is_blank(answer):
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages

@@ -597,6 +597,14 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     assert examples(question, '[{"x": 1}]') == [("[u:q]", '[{"x": 1}]|')]
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
 
+    by_pandas = "[{'content': 'q', 'role': 'user'}]"
+    by_datasets = "[{'role': 'system', 'content': 's'}\n {'role': 'user', 'content': 'q'}]"
+    for prompt in (by_pandas, by_datasets):
+        with pytest.raises(SampleFileError, match="a list of messages in Python's syntax"):
+            examples(prompt, "[{'role': 'assistant', 'content': 'a'}]")
+    for prompt in (f"{by_pandas} fails. Why?", "[{'role': 'user', 'name': 'Ann'}]"):
+        assert examples(prompt, "a") == [(f"[u:{prompt}]", "a|")]
+
 
 def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str]) -> None:
     assert shown(read(file({"prompt": "q", "completion": "a|\n"}), BASE)) == [("q", "a|")]
