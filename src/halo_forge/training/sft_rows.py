@@ -263,6 +263,8 @@ def _message(turn: Any) -> Any:
     if content is None and message.get("tool_calls"):  # a call needs no text
         message["content"] = ""
     if isinstance(content, list):
+        if any(part.get("type") in ("reasoning", "thinking") for part in as_objects(content)):
+            raise UnreadableRow("a message has its thinking as a part of 'content'; move it to 'reasoning_content'")
         if not all(isinstance(part, dict) and isinstance(part.get("text"), str) for part in content):
             raise UnreadableRow("a message has a part that is no text, such as an image; leave the row out")
         message["content"] = "".join(part["text"] for part in content)
