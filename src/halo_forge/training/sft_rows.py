@@ -36,6 +36,7 @@ _CHATML_TURN = re.compile(  # a turn without its end token ends where the next o
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 _INSIDE_WORD = re.compile(r"[\w.-]", re.ASCII)  # 4 is not the last word of 14, 0.4 or -4
+_PYTHON_MESSAGES = re.compile(r"\[\{(?=.*'role': 'user')(?=.*'content': ).*\}\]", re.DOTALL)  # pandas writes such CSV
 
 NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
@@ -100,6 +101,8 @@ class Row:
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
+        if isinstance(question, str) and _PYTHON_MESSAGES.fullmatch(question):
+            raise UnreadableRow("the prompt is a list of messages in Python's syntax; save the table as JSONL")
         if is_blank(question) or is_blank(answer):
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
@@ -264,6 +267,8 @@ def _message(turn: Any) -> Any:
     if content is None and message.get("tool_calls"):  # a call needs no text
         message["content"] = ""
     if isinstance(content, list):
+        if any(part.get("type") in ("reasoning", "thinking") for part in as_objects(content)):
+            raise UnreadableRow("a message has its thinking as a part of 'content'; move it to 'reasoning_content'")
         if not all(isinstance(part, dict) and isinstance(part.get("text"), str) for part in content):
             raise UnreadableRow("a message has a part that is no text, such as an image; leave the row out")
         message["content"] = "".join(part["text"] for part in content)

@@ -380,6 +380,10 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"question": "q", "code": "print(1 + 1)", "output": "2"}, "both 'code' and 'output' may be the answer"),
         ({"prompt": "<s>[INST] q [/INST]", "completion": "a"}, "a prompt is written in a chat template already"),
         ({"messages": [{"role": "user", "content": [{"type": "image"}]}]}, "a message has a part that is no text"),
+        (
+            {"messages": [MESSAGE, {"role": "assistant", "content": [{"type": "reasoning", "text": "hm"}]}]},
+            "a message has its thinking as a part of 'content'; move it to 'reasoning_content'",
+        ),
         ({"prompt": 1, "completion": "a"}, "'prompt' must be a string, not the number 1"),
         ({"prompt": "q", "completion": " \n"}, "'completion' is empty"),
         ({"prompt": "q", "completion": "\0"}, "'completion' holds a NUL character"),
@@ -601,6 +605,14 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
     assert examples(question, '[{"x": 1}]') == [("[u:q]", '[{"x": 1}]|')]
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
+
+    by_pandas = "[{'content': 'q', 'role': 'user'}]"
+    by_datasets = "[{'role': 'system', 'content': 's'}\n {'role': 'user', 'content': 'q'}]"
+    for prompt in (by_pandas, by_datasets):
+        with pytest.raises(SampleFileError, match="a list of messages in Python's syntax"):
+            examples(prompt, "[{'role': 'assistant', 'content': 'a'}]")
+    for prompt in (f"{by_pandas} fails. Why?", "[{'role': 'user', 'name': 'Ann'}]"):
+        assert examples(prompt, "a") == [(f"[u:{prompt}]", "a|")]
 
 
 def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str]) -> None:
