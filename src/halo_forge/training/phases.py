@@ -35,7 +35,7 @@ from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
-from halo_forge.store.lines import encode_document
+from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
@@ -336,11 +336,13 @@ class PhaseRunner:
 
 
 def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:
-    """Whether the result file exists, and every sample is generated and, unless `allow_unjudged`, judged."""
+    """Whether the result file exists, and every sample is stored and, unless `allow_unjudged`, judged."""
     try:
         data = json.loads(result.read_bytes())
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
+        stored = sum(1 for _ in intact_lines(RunFiles.of(result).samples, decode_judged))
     except (OSError, ValueError, KeyError):
         return False
-    return bool(missing == 0 and (allow_unjudged or unscored == 0))
+    has_lost_samples = stored < data.get("samples", {}).get("total", 0)  # their file was deleted or damaged
+    return bool(missing == 0 and not has_lost_samples and (allow_unjudged or unscored == 0))

@@ -204,6 +204,19 @@ def test_what_is_complete_is_not_done_again(
     assert bool(called) is not complete
 
 
+@pytest.mark.parametrize(("size", "runs"), [(None, 1), (0, 1), (-9, 1), (10_000, 0)])
+def test_a_phase_is_resumed_if_its_samples_were_deleted_or_cut(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int | None, runs: int
+) -> None:
+    specs, files = executed(monkeypatch, missing=0), RunFiles.of(tmp_path / "x.json")
+    files.result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 1}}))
+    if size is not None:
+        judged = candidate("a", 0)
+        files.samples.write_bytes(encode_judged(JudgedSample(judged.sample, judged.verdict, Times()))[:size])
+    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, files.result)
+    assert len(specs) == runs
+
+
 def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     """The result of a first cycle that has selected its samples."""
     first = RunPaths(tmp_path).cycle(1)
