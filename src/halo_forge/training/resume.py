@@ -77,8 +77,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> i
     _set_aside_outdated_scores(paths, max(plan.cycles, stored["cycles"] if stored else 0))
 
     for part in SPLITS:  # after the plan, which identifies them as ours
-        if not files.has_content(paths.ids(part)):
-            files.atomic_write(paths.ids(part), (f"{name}\n".encode() for name in getattr(plan, part)))
+        files.atomic_write(paths.ids(part), (f"{name}\n".encode() for name in getattr(plan, part)))
     _write_sessions(paths, [*sessions, {"started_at": time.time()}])
     return len(sessions)
 

@@ -506,6 +506,13 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     assert 100 <= session_seconds(place) < 130
 
 
+def test_the_phases_get_the_plans_problems_even_if_a_file_of_ids_was_changed(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=0)
+    place.ids("test").write_text("a\n")
+    claim(place, PLAN)
+    assert place.ids("test").read_text() == "c\n"
+
+
 def test_a_damaged_session_does_not_block_a_run(tmp_path: Path) -> None:
     place = begun(tmp_path, done=0)
     place.sessions.write_text('{"started_at": 1.0, "ended_at": 2.0}\n{"started_at": 1')
