@@ -223,7 +223,7 @@ def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     first.root.mkdir()
     first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
     first.selection.write_text(json.dumps({"kept": kept}))
-    first.examples.touch()
+    first.examples.write_text("{}\n")
     return first.samples
 
 
@@ -237,16 +237,22 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
-def test_deleted_examples_are_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("name", ["examples.jsonl", "selection.json"])
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_a_lost_selection_is_written_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, is_emptied: bool
+) -> None:
     ours, first = cycles(PLAN, tmp_path), RunPaths(tmp_path).cycle(1)
     drawn(tmp_path, kept=1, unscored=0)
-    first.examples.unlink()
+    (first.root / name).unlink()
+    if is_emptied:
+        (first.root / name).touch()
     monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
     monkeypatch.setattr(Cycles, "_select", lambda *_: TrainingSelection((candidate("a", 0),), {}))
     monkeypatch.setattr(Cycles, "_encode", lambda *_: Encoded([Example((1,), (2,), "a", 1, 0)]))
     monkeypatch.setattr(Cycles, "_train", lambda *_: None)
     ours.train(1)
-    assert first.examples.exists()
+    assert (first.root / name).read_bytes()
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

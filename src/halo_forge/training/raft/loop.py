@@ -298,7 +298,7 @@ class Cycles:
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
     """How many samples a cycle has selected so far. It has to select again if its examples were deleted."""
-    is_selected = cycle_paths.selection.exists() and cycle_paths.examples.exists()
+    is_selected = files.has_content(cycle_paths.selection) and files.has_content(cycle_paths.examples)
     return json.loads(cycle_paths.selection.read_bytes())["kept"] if is_selected else 0
 
 
