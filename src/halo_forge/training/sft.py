@@ -143,7 +143,8 @@ def _train(
     try_training(trainer, base, settings, exporter, paths.root, disk)
 
     done_marker.lock_directory(paths.root)
-    if spec.fresh or paths.record.exists():  # a finished model is only trained again if its files have changed
+    was_finished = paths.record.exists() or (paths.root / done_marker.NAME).exists()
+    if spec.fresh or was_finished:  # a finished model is only trained again if its files have changed
         set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers

@@ -6,11 +6,12 @@ import json
 import shutil
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from halo_forge.errors import ModelError, StoreError, UserError
+from halo_forge.errors import Cancelled, ModelError, StoreError, UserError
 from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.directories import model_directory
 from halo_forge.models.prompt_style import record_style
@@ -18,7 +19,10 @@ from halo_forge.models.registry import ModelSource
 from halo_forge.runs import inputs
 from halo_forge.store.ownership import declare
 from halo_forge.training import done_marker, sft
+from halo_forge.training.conversations import Encoded
+from halo_forge.training.examples import Example
 from halo_forge.training.outputs import model_folders, raft_outputs, training_outputs
+from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.sft import (
     SftPaths,
@@ -228,6 +232,28 @@ def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Pat
     record_style(base, PromptStyle.CHAT, ["a", "x"])
     with pytest.raises(StoreError, match=r"from an earlier version of m; .*--fresh"):
         _refuse_other_settings(place, asked)
+
+
+def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def train(*_: object, **__: object) -> None:
+        raise Cancelled("stopped")
+
+    paths, data = SftPaths(tmp_path / "sft"), Encoded([Example((1,), (2,))] * 20)
+    paths.root.mkdir()
+    for file in (paths.gguf, paths.root / done_marker.NAME):
+        file.write_text("old")
+    monkeypatch.setattr(sft, "_tokenizer", lambda *_: SimpleNamespace(text_of=str))
+    monkeypatch.setattr(sft, "read_data", lambda *_: data)
+    for name in ("context_length", "model_bytes", "try_training", "gguf_file"):
+        monkeypatch.setattr(sft, name, lambda *_: 9)
+    monkeypatch.setattr(Trainer, "train", train)
+
+    unused: Any = object()
+    with pytest.raises(Cancelled):
+        sft._train(SftSpec(**PLAIN, output=paths.root), unused, Path("m"), unused, ignore, threading.Event())
+    assert (tmp_path / "sft.old-1/model.gguf").read_text() == "old"
 
 
 def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
