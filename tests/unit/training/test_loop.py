@@ -223,7 +223,8 @@ def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     first.root.mkdir()
     first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
     first.selection.write_text(json.dumps({"kept": kept}))
-    first.examples.write_text("{}\n")
+    for file in (first.examples, RunFiles.of(first.samples).samples):
+        file.write_text("{}\n")
     return first.samples
 
 
@@ -253,6 +254,18 @@ def test_a_lost_selection_is_written_again(
     monkeypatch.setattr(Cycles, "_train", lambda *_: None)
     ours.train(1)
     assert (first.root / name).read_bytes()
+
+
+@pytest.mark.parametrize(("last_cycle", "runs"), [(1, 0), (2, 1)])
+def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_cycle_needs_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last_cycle: int, runs: int
+) -> None:
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
+    result.with_name(NAME).write_text('{"files": {}}')
+    RunFiles.of(result).samples.unlink()
+    cycles(replace(PLAN, revision=1, cycles=last_cycle), tmp_path).draw(1)
+    assert len(specs) == runs
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

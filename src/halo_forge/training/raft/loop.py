@@ -24,7 +24,7 @@ from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
-from halo_forge.store import files
+from halo_forge.store import RunFiles, files
 from halo_forge.store.lines import encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
@@ -135,7 +135,9 @@ class Cycles:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
         is_selected = _kept_count(cycle_paths) and cycle_paths.samples.exists()
-        if is_selected and not runner.rejudges_earlier:  # later cycles train on these samples too
+        is_needed = not done_marker.is_complete(self.paths.cycle(plan.cycles).root)  # later cycles train on them too
+        is_lost = is_needed and not files.has_content(RunFiles.of(cycle_paths.samples).samples)
+        if is_selected and not is_lost and not runner.rejudges_earlier:
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
