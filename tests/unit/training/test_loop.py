@@ -204,15 +204,17 @@ def test_what_is_complete_is_not_done_again(
     assert bool(called) is not complete
 
 
-@pytest.mark.parametrize("stored", [0, 1, 2])
-def test_a_phase_that_has_lost_samples_is_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int) -> None:
-    called, output = executed(monkeypatch, missing=0), tmp_path / "x.json"
-    output.write_text('{"missing": 0, "unscored": 0, "samples": {"total": 2}}')
-    if samples := [candidate("a", index) for index in range(stored)]:
-        lines = (encode_judged(JudgedSample(one.sample, one.verdict, Times())) for one in samples)
-        RunFiles.of(output).samples.write_bytes(b"".join(lines))
-    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(2, 0.8), 7, output)
-    assert bool(called) is (stored < 2)
+@pytest.mark.parametrize(("size", "runs"), [(None, 1), (0, 1), (-9, 1), (10_000, 0)])
+def test_a_phase_is_resumed_if_its_samples_were_deleted_or_cut(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int | None, runs: int
+) -> None:
+    specs, files = executed(monkeypatch, missing=0), RunFiles.of(tmp_path / "x.json")
+    files.result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 1}}))
+    if size is not None:
+        judged = candidate("a", 0)
+        files.samples.write_bytes(encode_judged(JudgedSample(judged.sample, judged.verdict, Times()))[:size])
+    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, files.result)
+    assert len(specs) == runs
 
 
 def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
@@ -222,6 +224,7 @@ def drawn(tmp_path: Path, *, kept: int, unscored: int) -> Path:
     first.samples.write_text(json.dumps({"missing": 0, "unscored": unscored}))
     first.selection.write_text(json.dumps({"kept": kept}))
     write_examples(first.examples, [Example((1,), (2,), "a", 1, index) for index in range(kept)])
+    RunFiles.of(first.samples).samples.write_text("{}\n")
     return first.samples
 
 
@@ -235,20 +238,36 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
-@pytest.mark.parametrize("size", [None, 0, 20], ids=["deleted", "a line is missing", "a line is cut"])
-def test_lost_examples_are_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int | None) -> None:
+@pytest.mark.parametrize(
+    ("name", "size"), [("examples.jsonl", None), ("examples.jsonl", 0), ("examples.jsonl", 20), ("selection.json", 0)]
+)
+def test_a_lost_selection_is_written_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, size: int | None
+) -> None:
     ours, first = cycles(PLAN, tmp_path), RunPaths(tmp_path).cycle(1)
     drawn(tmp_path, kept=1, unscored=0)
     examples = first.examples.read_bytes()
-    first.examples.unlink()
+    (first.root / name).unlink()
     if size is not None:
-        first.examples.write_bytes(examples[:size])
+        (first.root / name).write_bytes(examples[:size])
     monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
     monkeypatch.setattr(Cycles, "_select", lambda *_: TrainingSelection((candidate("a", 0),), {}))
     monkeypatch.setattr(Cycles, "_encode", lambda *_: Encoded([Example((1,), (2,), "a", 1, 0)]))
     monkeypatch.setattr(Cycles, "_train", lambda *_: None)
     ours.train(1)
-    assert first.examples.read_bytes() == examples
+    assert (first.examples.read_bytes(), json.loads(first.selection.read_bytes())["kept"]) == (examples, 1)
+
+
+@pytest.mark.parametrize(("last_cycle", "runs"), [(1, 0), (2, 1)])
+def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_cycle_needs_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last_cycle: int, runs: int
+) -> None:
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
+    result.with_name(NAME).write_text('{"files": {}}')
+    RunFiles.of(result).samples.unlink()
+    cycles(replace(PLAN, revision=1, cycles=last_cycle), tmp_path).draw(1)
+    assert len(specs) == runs
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -506,6 +525,13 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     claim(place, OTHERWISE)  # which writes another plan
     close_session(place)
     assert 100 <= session_seconds(place) < 130
+
+
+def test_the_phases_get_the_plans_problems_even_if_a_file_of_ids_was_changed(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=0)
+    place.ids("test").write_text("a\n")
+    claim(place, PLAN)
+    assert place.ids("test").read_text() == "c\n"
 
 
 def test_a_damaged_session_does_not_block_a_run(tmp_path: Path) -> None:
