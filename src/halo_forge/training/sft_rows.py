@@ -68,7 +68,7 @@ class Row:
         self._columns = columns
         data = _with_only_instance(data)
         self.names = {name.lower() for name in (*header, *data)}
-        data = {name: value for name, value in data.items() if not _is_missing(value)}
+        data = {name: _with_parsed_messages(value) for name, value in data.items() if not _is_missing(value)}
         self._cells = {name.lower(): value for name, value in data.items()}
         self._text = str(self._cells.get("text", ""))
         self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
@@ -203,6 +203,12 @@ def _with_only_instance(data: JSONObject) -> JSONObject:
         case [dict(instance)]:
             return {name: value for name, value in data.items() if name != "instances"} | instance
     return data
+
+
+def _with_parsed_messages(cell: Any) -> Any:
+    """Parquet, as ``data export`` writes it, has a JSON text for each message if their keys differ."""
+    items = list(map(parse_if_json, cell)) if isinstance(cell, list) else []
+    return _as_messages(items) or cell
 
 
 def _is_answered_in(text: str, answer: str) -> bool:

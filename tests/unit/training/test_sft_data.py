@@ -22,6 +22,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint, matches
 from halo_forge.training.examples import Example, context_length, load_tokenizer
+from halo_forge.training.exporting.writing import write_rows
 from halo_forge.training.sft_data import _hub_records, as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
@@ -301,6 +302,18 @@ def test_a_null_answer_in_parquet_is_empty(tmp_path: Path) -> None:
     parquet.write_table(pyarrow.Table.from_pylist(rows), tmp_path / "a.parquet")
     with pytest.raises(SampleFileError, match="'completion' is empty"):
         read(str(tmp_path / "a.parquet"))
+
+
+@pytest.mark.parametrize(
+    "row",
+    [
+        {"messages": [*TURNS[:2], TURNS[2] | {"weight": 0}, *TURNS[3:]]},
+        {"prompt": TURNS[:2], "completion": [TURNS[2] | {"reasoning_content": "t"}], "label": True},
+    ],
+)
+def test_the_parquet_of_data_export_is_read_like_its_jsonl(file: Callable[..., str], tmp_path: Path, row: Any) -> None:
+    write_rows([json.dumps(row).encode()], tmp_path, tmp_path / "a.parquet", print)
+    assert shown(read("a.parquet")) == shown(read(file(row)))
 
 
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
