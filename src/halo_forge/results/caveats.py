@@ -92,6 +92,10 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
+def is_about_later_tries(caveat: Caveat) -> bool:
+    return caveat.kind.endswith("_later") or caveat.kind in ("full_feedback", "conversation_too_long")
+
+
 def _all_caveats(run: _JudgedRun, warnings: Sequence[str]) -> Iterator[Caveat]:
     yield from (Caveat("other", warning.removesuffix(".")) for warning in warnings)
     for check in _KINDS:

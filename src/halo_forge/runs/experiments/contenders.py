@@ -20,7 +20,7 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats import caveats_of, is_about_later_tries
 from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
@@ -213,14 +213,13 @@ class StoredResult:
             pass_at_k={1: mean_pass_at_k(counts, 1).value},
             samples=SampleCount(total=sum(n for n, _ in counts), passed=sum(passed for _, passed in counts)),
             intervals=Intervals(groups=groups),
-            caveats=caveats_of(self.whole),
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
             run=run | {"samples": samples, "part_of": self.whole.path},
             path=str(self.output),
             name=self.name,
-        )
+        ).with_caveats(caveat for caveat in caveats_of(self.whole) if not is_about_later_tries(caveat))
 
     def _drawn_counts(self, problem_id: str, samples: int) -> ProblemCount:
         assert self.whole.problems is not None

@@ -260,6 +260,16 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     assert not any("revision 1, like" in note for note in events.notes)
 
 
+def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
+    lines = [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS]
+    write_lines("bad.jsonl", lines)
+    whole, _ = run(model=BAD, samples=1, tries=2, feedback="full")
+    assert {"full_feedback", "filtered_later"} < {caveat.kind for caveat in whole.caveats}
+    part = StoredResult("bad", whole, Path("part.json"), seed=0).result(IDS, 1)
+    first_tries, _ = run(model=BAD, samples=1)
+    assert (part.caveats, part.warnings) == (first_tries.caveats, first_tries.warnings) != ((), ())
+
+
 def test_a_started_decision_keeps_its_prompts_unless_it_is_fresh() -> None:
     decided(BAD, SAME, max_samples=1, prompt_revision=1)
     for fresh in (False, True):
