@@ -95,7 +95,7 @@ class SampledModel:
                 shutil.rmtree(own.tries, ignore_errors=True)
                 if not isinstance(error, StoreError) or isinstance(error.__cause__, OSError):  # such as a full disk
                     raise
-                self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
+                self.listener(Note(f"note: {original} has other weights or settings, or is damaged, and is not used"))
             else:
                 self._is_copy = True
                 self.listener(Note(f"note: the samples of {original} are used"))

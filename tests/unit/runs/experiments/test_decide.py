@@ -306,7 +306,7 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
         "look 1 of 1, 8 problems, 1 sample each: bad",
         "note: the samples of results/bad-p.json are used",
         "look 1 of 1, 8 problems, 1 sample each: same",
-        "note: results/same-p.json has other weights or settings, and is not used",
+        "note: results/same-p.json has other weights or settings, or is damaged, and is not used",
     ]
     assert read_json("results/bad-p.run.json")["limits"]["cpu_s"] == 1
 
@@ -317,6 +317,13 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     assert "note: the samples of results/decide-bad-vs-same-p/same.json are used" in events.notes
     assert decision.baseline.judge_revisions == (JUDGE_REVISION,)
     assert not any("--rejudge" in note for note in events.notes)
+
+
+def test_a_damaged_earlier_run_is_not_said_to_have_other_settings() -> None:
+    run(model=BAD, samples=1, output=None)
+    Path("results/bad-p.json").write_text('{"tot')
+    _, events = decided(BAD, SAME, max_samples=1)
+    assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
 
 
 def test_reused_samples_keep_their_hardware_figures() -> None:
@@ -368,7 +375,7 @@ def test_rejudging_does_not_reuse_the_samples_of_other_weights(monkeypatch: pyte
         run(model=server.url, samples=1, output=None)
         monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "new"})
         _, events = decided(f"{server.url}#tiny", SAME, max_samples=1, rejudge=True)
-    assert "note: results/tiny-p.json has other weights or settings, and is not used" in events.notes
+    assert "note: results/tiny-p.json has other weights or settings, or is damaged, and is not used" in events.notes
 
 
 def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
@@ -394,7 +401,7 @@ def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: 
     if not is_finished:
         Path("results/bad-p.json").unlink()
     _, events = decided(BAD, SAME, max_samples=1)
-    assert "note: results/bad-p.json has other weights or settings, and is not used" in events.notes
+    assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
 
 
 def test_a_run_of_an_earlier_format_is_reused_only_if_no_prompt_has_changed() -> None:
