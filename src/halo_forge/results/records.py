@@ -20,6 +20,8 @@ _OMITTED_FIELDS = ("token_ids", "program", "episode")  # not useful in a table, 
 
 def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
     """One dict per sample of `result`, with its verdict; see `Result.records`."""
+    if isinstance(whole := result.setting("part_of"), str):  # `benchmark decide` drew these counts from a stored result
+        raise ResultFileError(f"{quote_path(result.path)} has only counts; ask for the records of {quote_path(whole)}")
     result = with_stored_ids(first_try(result))
     if not later_tries:  # so their files are not needed
         result = result.model_copy(update={"later_tries": {}, "run": result.run | {"tries": 1}})

@@ -270,6 +270,12 @@ def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
     assert (part.caveats, part.warnings) == (first_tries.caveats, first_tries.warnings) != ((), ())
 
 
+def test_the_records_of_a_stored_baseline_are_those_of_its_own_file() -> None:
+    run(model=BAD, samples=1)
+    decision, _ = decided("r.json", GOOD, output="out")
+    assert refusal(decision.baseline.records) == "out/bad.json has only counts; ask for the records of r.json"
+
+
 def test_a_started_decision_keeps_its_prompts_unless_it_is_fresh() -> None:
     decided(BAD, SAME, max_samples=1, prompt_revision=1)
     for fresh in (False, True):
