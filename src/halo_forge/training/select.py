@@ -97,9 +97,10 @@ def _without_comments(code: str, language: Language) -> str:
     parts, end = [], 0
     while opening := pattern.search(code, end):
         parts.append(code[end : opening.start()])
-        end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
-        is_escaped = code.endswith("\\", 0, opening.start())  # as in JavaScript's /https:\/\//
-        is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_escaped
+        literal_end = end_of_literal(opening, language, opening.end(), len(code))
+        end = literal_end or len(code)
+        is_code = literal_end is None or code.endswith("\\", 0, opening.start())  # JavaScript's /[/*]/ and /https:\/\//
+        is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_code
         literal = code[opening.start() : end].encode("unicode_escape").decode()
         parts.append(" " if is_comment else literal.replace(" ", r"\x20"))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())

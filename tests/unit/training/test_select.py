@@ -74,6 +74,8 @@ def test_other_languages_go_by_their_text() -> None:
         (Language.RUST, "fn f<'a>() { // it's WORD\n}", True),
         (Language.BASH, "cat <<END\n# WORD\nEND", False),
         (Language.JAVASCRIPT, "console.log(`http://WORD`)", False),
+        (Language.JAVASCRIPT, "const terms = text.split(/[/*]/);\nWORD(terms);", False),
+        (Language.PHP, "<?php # reads logs/*.txt\nWORD();", False),
     ],
 )
 def test_each_language_has_its_own_comments_and_strings(language: Language, code: str, is_comment: bool) -> None:
