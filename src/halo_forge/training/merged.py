@@ -30,8 +30,8 @@ def drop_merged_weights(paths: CyclePaths) -> None:
     if has_merged_weights(paths) and has_other_files and not was_interrupted:
         return
     if has_merged_weights(paths) or not paths.final_model.exists():
-        shutil.rmtree(paths.work, ignore_errors=True)
-        adapter_copy = shutil.copytree(paths.adapter, paths.work / "adapter")
+        shutil.rmtree(paths.work / "merged", ignore_errors=True)
+        adapter_copy = shutil.copytree(paths.adapter, paths.work / "adapter", dirs_exist_ok=True)
         done_marker.unlist_folder(paths.root, FINAL_MODEL)  # after the copy, which marks this work as begun
         if paths.final_model.exists():
             paths.final_model.rename(paths.work / "merged")

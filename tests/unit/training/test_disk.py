@@ -91,6 +91,25 @@ def test_a_cycle_without_its_merged_weights_is_complete_and_has_all_its_names(tm
     assert (paths.final_model / MODEL_FILE).read_text() == "mine"
 
 
+def test_merged_weights_are_dropped_after_two_interruptions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(*arguments: object, **options: object) -> None:
+        raise KeyboardInterrupt
+
+    paths = CyclePaths(tmp_path / "cycle_1")
+    for folder, name in ((paths.adapter, ADAPTER_FILE), (paths.final_model, MODEL_FILE)):
+        folder.mkdir(parents=True)
+        (folder / name).write_text("{}")
+    done_marker.mark_complete(paths.root, [ADAPTER, FINAL_MODEL])
+    for owner, step in ((Path, "rename"), (shutil, "copytree")):
+        with monkeypatch.context() as patch:
+            patch.setattr(owner, step, interrupt)
+            with pytest.raises(KeyboardInterrupt):
+                drop_merged_weights(paths)
+
+    drop_merged_weights(paths)
+    assert [file.name for file in paths.final_model.iterdir()] == [ADAPTER_FILE]
+
+
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
