@@ -20,7 +20,7 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats import caveats_of, is_about_later_tries
 from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
 from halo_forge.runs.child import execute_in_child
@@ -88,7 +88,7 @@ class SampledModel:
                 shutil.rmtree(own.tries, ignore_errors=True)
                 if not isinstance(error, StoreError) or isinstance(error.__cause__, OSError):  # such as a full disk
                     raise
-                self.listener(Note(f"note: {original} has other weights or settings, and is not used"))
+                self.listener(Note(f"note: {original} has other weights or settings, or is damaged, and is not used"))
             else:
                 self._is_copy = True
                 self.listener(Note(f"note: the samples of {original} are used"))
@@ -206,14 +206,13 @@ class StoredResult:
             pass_at_k={1: mean_pass_at_k(counts, 1).value},
             samples=SampleCount(total=sum(n for n, _ in counts), passed=sum(passed for _, passed in counts)),
             intervals=Intervals(groups=groups),
-            caveats=caveats_of(self.whole),
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
             run=run | {"samples": samples, "part_of": self.whole.path},
             path=str(self.output),
             name=self.name,
-        )
+        ).with_caveats(caveat for caveat in caveats_of(self.whole) if not is_about_later_tries(caveat))
 
     def _drawn_counts(self, problem_id: str, samples: int) -> ProblemCount:
         assert self.whole.problems is not None

@@ -260,6 +260,22 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     assert not any("revision 1, like" in note for note in events.notes)
 
 
+def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
+    lines = [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS]
+    write_lines("bad.jsonl", lines)
+    whole, _ = run(model=BAD, samples=1, tries=2, feedback="full")
+    assert {"full_feedback", "filtered_later"} < {caveat.kind for caveat in whole.caveats}
+    part = StoredResult("bad", whole, Path("part.json"), seed=0).result(IDS, 1)
+    first_tries, _ = run(model=BAD, samples=1)
+    assert (part.caveats, part.warnings) == (first_tries.caveats, first_tries.warnings) != ((), ())
+
+
+def test_the_records_of_a_stored_baseline_are_those_of_its_own_file() -> None:
+    run(model=BAD, samples=1)
+    decision, _ = decided("r.json", GOOD, output="out")
+    assert refusal(decision.baseline.records) == "out/bad.json has only counts; ask for the records of r.json"
+
+
 def test_a_started_decision_keeps_its_prompts_unless_it_is_fresh() -> None:
     decided(BAD, SAME, max_samples=1, prompt_revision=1)
     for fresh in (False, True):
@@ -296,7 +312,7 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
         "look 1 of 1, 8 problems, 1 sample each: bad",
         "note: the samples of results/bad-p.json are used",
         "look 1 of 1, 8 problems, 1 sample each: same",
-        "note: results/same-p.json has other weights or settings, and is not used",
+        "note: results/same-p.json has other weights or settings, or is damaged, and is not used",
     ]
     assert read_json("results/bad-p.run.json")["limits"]["cpu_s"] == 1
 
@@ -307,6 +323,13 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     assert "note: the samples of results/decide-bad-vs-same-p/same.json are used" in events.notes
     assert decision.baseline.judge_revisions == (JUDGE_REVISION,)
     assert not any("--rejudge" in note for note in events.notes)
+
+
+def test_a_damaged_earlier_run_is_not_said_to_have_other_settings() -> None:
+    run(model=BAD, samples=1, output=None)
+    Path("results/bad-p.json").write_text('{"tot')
+    _, events = decided(BAD, SAME, max_samples=1)
+    assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
 
 
 def test_reused_samples_keep_their_hardware_figures() -> None:
@@ -358,7 +381,7 @@ def test_rejudging_does_not_reuse_the_samples_of_other_weights(monkeypatch: pyte
         run(model=server.url, samples=1, output=None)
         monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "new"})
         _, events = decided(f"{server.url}#tiny", SAME, max_samples=1, rejudge=True)
-    assert "note: results/tiny-p.json has other weights or settings, and is not used" in events.notes
+    assert "note: results/tiny-p.json has other weights or settings, or is damaged, and is not used" in events.notes
 
 
 def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
@@ -384,7 +407,7 @@ def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: 
     if not is_finished:
         Path("results/bad-p.json").unlink()
     _, events = decided(BAD, SAME, max_samples=1)
-    assert "note: results/bad-p.json has other weights or settings, and is not used" in events.notes
+    assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
 
 
 def test_a_run_of_an_earlier_format_is_reused_only_if_no_prompt_has_changed() -> None:
