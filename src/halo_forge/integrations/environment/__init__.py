@@ -13,8 +13,8 @@ import threading
 import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
-from typing import Any, ClassVar, NamedTuple, Self
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, suppress
+from typing import Any, ClassVar, NamedTuple
 
 from halo_forge._util.child import after_fork
 from halo_forge._util.remote import RemoteObject
@@ -48,7 +48,7 @@ class Description(NamedTuple):
     max_episodes: int | None
 
 
-class Environment:
+class Environment(AbstractContextManager["Environment"], AbstractAsyncContextManager["Environment"]):
     """The problems of a set as tasks for an agent, with the prompts, limits and verdicts of ``benchmark run --agent``.
 
     Safe to use from several threads. It can be pickled, and used after a fork; the copy has its own processes.
@@ -100,14 +100,8 @@ class Environment:
     def __getstate__(self) -> dict[str, object]:
         return {name: vars(self)[name] for name in ("_opening", "_directory", "_description")}
 
-    def __enter__(self) -> Self:
-        return self
-
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    async def __aenter__(self) -> Self:
-        return self
 
     async def __aexit__(self, *_: object) -> None:
         await asyncio.to_thread(self.close)
@@ -200,7 +194,7 @@ class Environment:
             return self._remote
 
 
-class OpenEpisode:
+class OpenEpisode(AbstractContextManager["OpenEpisode"], AbstractAsyncContextManager["OpenEpisode"]):
     """One attempt at a problem, in a workspace of its own. Its calls take effect in the order in which they are made.
 
     If halo-forge fails, a method raises `JudgeError`, and so does every later one: such an episode has no reward. An
@@ -223,14 +217,8 @@ class OpenEpisode:
         self._finalizer = weakref.finalize(self, self._remote.notify, "close_episode", self._key)
         self._opened = self._submit("open", problem_id)
 
-    def __enter__(self) -> Self:
-        return self
-
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    async def __aenter__(self) -> Self:
-        return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
