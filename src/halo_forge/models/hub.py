@@ -8,6 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import huggingface_hub as hf  # this is fast, because it imports its submodules at their first use
+
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
@@ -39,45 +41,38 @@ class GGUFDownload(NamedTuple):
     @property
     def missing_bytes(self) -> int:
         """The bytes that `fetch` would download. A file may be cached under an earlier commit."""
-        from huggingface_hub import hf_hub_download
-
         if self.cached is not None:
             return 0
         with _translate_errors(self.repository):
             return sum(
                 size
                 for part, size in self.parts.items()
-                if hf_hub_download(self.repository, part, revision=self.commit, dry_run=True).will_download
+                if hf.hf_hub_download(self.repository, part, revision=self.commit, dry_run=True).will_download
             )
 
     @property
     def cached(self) -> Path | None:
         """The first part, if all parts are in the cache."""
-        from huggingface_hub import try_to_load_from_cache
-
-        paths = [try_to_load_from_cache(self.repository, part, revision=self.commit) for part in self.parts]
+        paths = [hf.try_to_load_from_cache(self.repository, part, revision=self.commit) for part in self.parts]
         return Path(paths[0]) if all(isinstance(path, str) for path in paths) else None
 
     def fetch(self, progress: Callable[[int], None] = lambda done: None, cancel: threading.Event | None = None) -> Path:
         """Download the parts that are not cached, and return the first. `progress` gets the bytes so far."""
-        from huggingface_hub import hf_hub_download
-
         warn_about_partial_downloads(self.repository)
         paths, earlier_bytes = [], 0
         with _translate_errors(self.repository):
             for part, size in self.parts.items():
                 bar = progress_bar(progress, cancel, earlier_bytes)
-                paths.append(hf_hub_download(self.repository, part, revision=self.commit, tqdm_class=bar))
+                paths.append(hf.hf_hub_download(self.repository, part, revision=self.commit, tqdm_class=bar))
                 earlier_bytes += size
         return Path(paths[0])
 
 
 def _cached_repositories() -> list[Any]:
-    from huggingface_hub import scan_cache_dir
     from huggingface_hub.errors import CacheNotFound
 
     try:
-        return [repo for repo in scan_cache_dir(cache_directory()).repos if repo.repo_type == "model"]
+        return [repo for repo in hf.scan_cache_dir(cache_directory()).repos if repo.repo_type == "model"]
     except CacheNotFound:
         return []
 
@@ -123,10 +118,8 @@ def _translate_errors(hub_id: str) -> Iterator[None]:
 
 
 def _list_remote_files(repository: str) -> tuple[str, Files]:
-    from huggingface_hub import HfApi
-
     with _translate_errors(repository):
-        info = HfApi().model_info(repository, timeout=_TIMEOUT_S, files_metadata=True)
+        info = hf.HfApi().model_info(repository, timeout=_TIMEOUT_S, files_metadata=True)
     return str(info.sha), {file.rfilename: file.size or 0 for file in info.siblings or ()}
 
 
@@ -166,17 +159,15 @@ def fetch(hub_id: str) -> Path:
 
     The hub's client resumes after a lost connection. But if this call is interrupted, the next one restarts the file.
     """
-    from huggingface_hub import snapshot_download, try_to_load_from_cache
-
     reject_gguf_only_repo(hub_id)
     warn_about_partial_downloads(hub_id)
     with _translate_errors(hub_id):
         # The client draws a progress bar even if it has nothing to download.
-        is_cached = isinstance(try_to_load_from_cache(hub_id, "config.json"), str) and not missing_bytes(hub_id)
+        is_cached = isinstance(hf.try_to_load_from_cache(hub_id, "config.json"), str) and not missing_bytes(hub_id)
         bar = progress_bar(lambda done: None, None) if is_cached else None
-        path = Path(snapshot_download(hub_id, **_DEFAULT_PATTERNS, tqdm_class=bar))
+        path = Path(hf.snapshot_download(hub_id, **_DEFAULT_PATTERNS, tqdm_class=bar))
         if not any(path.glob("*.safetensors")):
-            path = Path(snapshot_download(hub_id, **_FALLBACK_PATTERNS))
+            path = Path(hf.snapshot_download(hub_id, **_FALLBACK_PATTERNS))
     if not any(file.suffix in _WEIGHTS for file in path.glob("*")):
         raise ModelError(f"model '{hub_id}' has no weights ({' or '.join(_WEIGHTS)}) in its top folder; name another")
     return path
@@ -209,12 +200,11 @@ def cache_directory() -> str:
 
 def missing_bytes(hub_id: str) -> int:
     """The bytes that `fetch` would download. If the hub is unreachable, a cached model counts as complete."""
-    from huggingface_hub import snapshot_download
     from huggingface_hub.errors import DryRunError, LocalEntryNotFoundError
 
     def list_files(patterns: dict[str, list[str]]) -> list[Any]:
         silent_bar = progress_bar(lambda done: None, None)
-        return list(snapshot_download(hub_id, **patterns, dry_run=True, tqdm_class=silent_bar))
+        return list(hf.snapshot_download(hub_id, **patterns, dry_run=True, tqdm_class=silent_bar))
 
     reject_gguf_only_repo(hub_id)
     with _translate_errors(hub_id):
