@@ -33,7 +33,7 @@ STYLE_KEY = "prompt_style"  # in `STYLE_FILE`
 GGUF_STYLE_KEY = "general.description"
 _TRAINER_FILES = ("training_args.bin", "trainer_state.json")  # transformers' Trainer saves them with a model
 _OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weight", "wte.weight")  # by preference
-_NUMPY_DTYPES = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat16
+_FLOAT_TYPES = ("F32", "F16", "BF16")  # these have the same names in safetensors and in GGUF
 _MAX_COMPARED_ROWS = 512
 _BASE_MODEL_NAME = re.compile(r"[-_:]base\b", re.IGNORECASE)  # Qwen3-4B-Base or qwen2.5-coder:7b-base
 _TRY_COMPLETION = "try --prompt-style completion"
@@ -205,17 +205,16 @@ def _choose_by_weights(turn_end: TurnEnd, rows: NDArray[Any] | None) -> PromptCh
 def _output_rows(directory: Path, tokens: Sequence[int]) -> NDArray[Any] | None:
     """The rows of some tokens in a directory's output layer; ``None`` unless it is in plain safetensors."""
     import numpy as np
+    from gguf import GGMLQuantizationType, dequantize
     from gguf.utility import SafetensorsLocal
 
     try:
         files = sorted(directory.glob("*.safetensors"))
         tensors = {name: tensor for file in files for name, tensor in SafetensorsLocal(file).tensors.items()}
         layer = next((tensors[name] for suffix in _OUTPUT_LAYERS for name in tensors if name.endswith(suffix)), None)
-        if layer is None or layer.dtype not in _NUMPY_DTYPES:
+        if layer is None or layer.dtype not in _FLOAT_TYPES:
             return None
-        rows = layer.mmap_bytes().view(_NUMPY_DTYPES[layer.dtype]).reshape(layer.shape)[list(tokens)]
+        packed = layer.mmap_bytes().reshape(layer.shape[0], -1)[list(tokens)]
+        return np.asarray(dequantize(packed, GGMLQuantizationType[layer.dtype]), np.float32)
     except (OSError, ValueError, IndexError):  # loading the model will say what is wrong with the files
         return None
-    # A bfloat16 is the upper 16 bits of a float32.
-    as_floats = (rows.astype(np.uint32) << 16).view(np.float32) if layer.dtype == "BF16" else rows
-    return np.asarray(as_floats, dtype=np.float32)
