@@ -14,6 +14,7 @@ import builtins
 import functools
 import re
 
+from halo_forge._util.scripts import source_file
 from halo_forge.types import Case, Execution, Outcome, Problem
 from halo_forge.verifiers.feedback import example
 
@@ -37,58 +38,6 @@ _EXCEPTIONS = {
 _SIGNALS = {4: "SIGILL", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
 _TYPES = {"NoneType", "function", "generator", "method", "module", "dict_keys", "dict_values", "dict_items", "null"}
 _KNOWN_WORDS = {*vars(builtins), *_TYPES, "undefined"}
-# Patterns for the start of common runtime errors. NAME stands for a word of the prompt or the answer, N for a digit.
-_SAFE_MESSAGES = """\
-name 'NAME' is not defined
-No module named 'NAME'
-cannot import name 'NAME'
-module 'NAME' has no attribute 'NAME'
-cannot access local variable 'NAME'
-local variable 'NAME' referenced before assignment
-'NAME' object has no attribute 'NAME'
-'NAME' object is not (iterable|subscriptable|callable|an iterator|reversible)
-'NAME' object does not support item (assignment|deletion)
-'NAME' object cannot be interpreted as an integer
-'[<>]=?' not supported between instances of 'NAME' and 'NAME'
-object of type 'NAME' has no len\\(\\)
-argument of type 'NAME' is not iterable
-cannot unpack non-iterable NAME object
-unhashable type: 'NAME'
-unsupported operand type\\(s\\) for [-+*/%&|^<>]{1,2}=?: 'NAME' and 'NAME'
-can only concatenate NAME \\(not "NAME"\\)
-can't multiply sequence by non-int of type 'NAME'
-expected str instance, NAME found
-(list|string|tuple) indices must be integers
-NAME\\(\\) missing N required positional arguments?
-NAME\\(\\) takes N positional arguments? but N (was|were) given
-NAME\\(\\) got an unexpected keyword argument
-NAME expected N arguments?, got N
-NAME\\(\\) (arg is an empty sequence|iterable argument is empty)
-((list|string|tuple|pop|list assignment) )?index out of (range|bounds)
-pop from (an )?empty (list|set|deque)
-invalid literal for int\\(\\)
-could not convert string to float
-(not enough|too many) values to unpack
-(integer )?(division|modulo|divide) (or modulo )?by zero
-math domain error
-substring not found
-is not in list
-EOF when reading a line
-maximum recursion depth exceeded
-(dictionary|Set) changed size during iteration
-NAME is not (defined|a function|iterable)
-Cannot (read|set) properties of (undefined|null)
-Assignment to constant variable
-Maximum call stack size exceeded
-Call to undefined function NAME
-NAME: (command not found|unbound variable)
-attempt to (add|subtract|multiply|negate|shift left|shift right) with overflow
-called `(Option|Result)::unwrap\\(\\)` on an? `(None|Err)` value
-slice bounds out of range
-assignment to entry in nil map
-nil pointer dereference
-stack overflow
-"""
 # A label such as ``Sample Input 1`` or ``**Output:**``: on a line of its own, or before a colon.
 _LABEL = r"[^\w\n]*+(?:(?:sample|example|expected) )?{}(?: ?#?\d+)?+(?:[^\w\n]*+\n(?:```\w*\n)?|[*_]*:[*_]* ?`?)"
 _CALL_VALUE_SEPARATOR = r"[\s`#]*+(?:(?:should )?returns?|is|==?>?|->|➞)?[\s`]*+"  # between a call and its value
@@ -117,11 +66,13 @@ def safe_exception_text(output: str, visible_text: str) -> str:
 
 @functools.cache
 def _safe_message_patterns() -> list[re.Pattern[str]]:
-    """Regular expressions for the exception messages that a model may see, compiled from `_SAFE_MESSAGES`.
+    """Regular expressions for the exception messages that a model may see.
 
-    Each NAME becomes a capturing group, and there are no other groups.
+    Each line of ``safe_errors.txt`` is a pattern for the start of a common runtime error. N stands for a digit, and
+    NAME for a word of the prompt or the answer. Each NAME becomes a capturing group, and there are no other groups.
     """
-    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in _SAFE_MESSAGES.splitlines())  # "(a|b)" -> "(?:a|b)"
+    lines = source_file(__package__, "safe_errors.txt").splitlines()
+    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in lines)  # "(a|b)" -> "(?:a|b)"
     return [re.compile(re.sub(r"\bN\b", r"\\d", line).replace("NAME", r"(?<!\w)(\w++)")) for line in plain]
 
 
