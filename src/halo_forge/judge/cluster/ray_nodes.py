@@ -16,7 +16,7 @@ import random
 import signal
 import socket
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -26,11 +26,11 @@ from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError, Ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
-from halo_forge.judge.cluster.dispatch import BATCHES_IN_FLIGHT, CpusBusy, JudgeLost, SampleToJudge
+from halo_forge.judge.cluster.dispatch import BATCHES_IN_FLIGHT, CpusBusy, JudgeLost
 from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob, NodeJudge, NodeReport, report
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
-from halo_forge.types import JSONObject, Problem, Verdict
+from halo_forge.types import JSONObject, Problem
 
 AUTO = "auto"
 _CPUS_PER_JUDGE = 4
@@ -159,16 +159,10 @@ class RayJudge:
             raise ToolchainError(difference)
         return str(tier), capacity
 
-    def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
+    def call_node(self, method: str, *arguments: object) -> Any:
+        """Call a method of the `NodeJudge`. If it returns an error, that error is raised."""
         try:
-            verdicts: list[Verdict] = ray.get(self._actor.judge.remote(answers))
-        except RayError as error:
-            raise JudgeLost(type(error).__name__) from error
-        return verdicts
-
-    def call_host(self, method: str, *arguments: object) -> Any:
-        try:
-            value = ray.get(self._actor.call_host.remote(method, *arguments))
+            value = ray.get(getattr(self._actor, method).remote(*arguments))
         except RayError as error:
             raise JudgeLost(type(error).__name__) from error
         if isinstance(value, HaloForgeError):

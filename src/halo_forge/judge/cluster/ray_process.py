@@ -78,11 +78,11 @@ class RayJudgeProxy:
         return str(tier)
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
-        return list(self._call("judge", answers))
+        return list(self._call("call_node", "judge", answers))
 
     def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
         """Call a method of the judge's `Host`, passing problems by id. Raises `JudgeLost` if the judge is lost."""
-        return self._call("call_host", method, *arguments, cancel=cancel)
+        return self._call("call_node", "call_host", method, *arguments, cancel=cancel)
 
     def is_reachable(self) -> bool | None:
         try:
