@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, wait
 from contextlib import closing, suppress
-from typing import Any, NamedTuple
+from typing import Any
 from weakref import WeakSet
 
 from halo_forge._util.child import after_fork
@@ -106,15 +106,17 @@ class Judge:
             kind: ``errors``, which reveals nothing about the hidden tests, or ``full``.
             earlier: the previous answers. For a project, `answer` is applied on top of their edits.
         """
-        request = _FeedbackRequest.of(answer, kind, earlier, problem)
-        return request.reply(self.batch([answer], [request.problem])[0])
+        this_try = _read_try(kind, earlier, problem)
+        [verdict] = self.batch([answer], [this_try])
+        return verdict, _next_message(this_try, answer, verdict, kind)
 
     async def afeedback(
         self, answer: str, *, kind: str = "errors", earlier: Iterable[str] = (), **problem: Any
     ) -> tuple[Verdict, str | None]:
         """Like `feedback`, without blocking the event loop."""
-        request = _FeedbackRequest.of(answer, kind, earlier, problem)
-        return request.reply((await self.abatch([answer], [request.problem]))[0])
+        this_try = _read_try(kind, earlier, problem)
+        [verdict] = await self.abatch([answer], [this_try])
+        return verdict, _next_message(this_try, answer, verdict, kind)
 
     def submit(self, answer: str, **problem: Any) -> Future[Verdict]:
         """Judge one answer in the background. Cancelling the future ends the answer's program.
@@ -212,28 +214,21 @@ def _split_flags(flags: str | Sequence[str] | None) -> tuple[str, ...] | None:
         raise UserError(f"compile_flags is {flags!r}: {str(error).lower()}; give a list of flags") from None
 
 
-class _FeedbackRequest(NamedTuple):
-    """The validated arguments of `Judge.feedback`."""
+def _read_try(kind: str, earlier: Iterable[str], row: Mapping[str, Any]) -> Problem:
+    """Validate the arguments of `Judge.feedback`, and return the problem with its earlier tries."""
+    if kind not in tuple(Feedback):
+        raise UserError(f"feedback of the kind {kind!r:.40} is not known; give {' or '.join(Feedback)}")
+    is_list = isinstance(earlier, Iterable) and not isinstance(earlier, str)
+    texts = list(earlier) if is_list else []
+    if not is_list or not all(isinstance(text, str) for text in texts):
+        raise UserError("'earlier' has to be a list of answers, each a string")
+    earlier_tries = tuple(Turn(str(text), feedback="") for text in texts)
+    return read_row(row).in_try(earlier_tries)
 
-    problem: Problem
-    answer: str
-    kind: Feedback
 
-    @classmethod
-    def of(cls, answer: str, kind: str, earlier: Iterable[str], problem: Mapping[str, Any]) -> _FeedbackRequest:
-        if kind not in tuple(Feedback):
-            raise UserError(f"feedback of the kind {kind!r:.40} is not known; give {' or '.join(Feedback)}")
-        is_list = isinstance(earlier, Iterable) and not isinstance(earlier, str)
-        texts = list(earlier) if is_list else []
-        if not is_list or not all(isinstance(text, str) for text in texts):
-            raise UserError("'earlier' has to be a list of answers, each a string")
-        earlier_tries = tuple(Turn(str(text), feedback="") for text in texts)
-        return cls(read_row(problem).in_try(earlier_tries), answer, Feedback(kind))
-
-    def reply(self, verdict: Verdict) -> tuple[Verdict, str | None]:
-        sample = Sample(self.problem.id, index=0, text=self.answer)
-        message = feedback(self.problem, sample, verdict, self.kind) if verdict.score == 0 else None
-        return verdict, message
+def _next_message(problem: Problem, answer: str, verdict: Verdict, kind: str) -> str | None:
+    sample = Sample(problem.id, index=0, text=answer)
+    return feedback(problem, sample, verdict, Feedback(kind)) if verdict.score == 0 else None
 
 
 _live_judges: WeakSet[Judge] = WeakSet()
