@@ -104,9 +104,9 @@ def plain_example(tokenizer: PromptTokenizer, prompt: list[int], answer: str) ->
 
 def without_end(tokenizer: PromptTokenizer, text: str) -> str:
     """`text` without the end tokens that the data has put after it, and without the white space after each."""
-    for token in map(tokenizer.token_text, tokenizer.eos_token_ids):
-        if token and text.rstrip().endswith(token):
-            return without_end(tokenizer, text.rstrip().removesuffix(token))
+    ends = [end for end in map(tokenizer.token_text, tokenizer.eos_token_ids) if end]
+    while last := next(filter(text.rstrip().endswith, ends), None):  # padding may be thousands of them
+        text = text.rstrip().removesuffix(last)
     return text
 
 

@@ -122,6 +122,10 @@ def test_an_end_that_is_written_out_is_there_once(file: Callable[..., str], word
     assert [answer for _, answer in shown(read(name, words))] == ["a|", "a|", "a|b|"]
 
 
+def test_an_answer_may_be_padded_with_any_number_of_end_tokens(file: Callable[..., str]) -> None:
+    assert shown(read(file({**PAIR, "completion": "a" + "|" * 4000}))) == [("[u:q]", "a|")]
+
+
 def test_an_earlier_answer_gets_its_end_only_from_the_template(file: Callable[..., str]) -> None:
     ended = [turn | {"content": turn["content"] + "|\n"} if turn["role"] == "assistant" else turn for turn in TURNS]
     assert read(file({"messages": ended})) == read(file({"messages": TURNS}))
