@@ -18,14 +18,19 @@ def has_vacuous_test(tests: str) -> bool:
         return False
     if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
         return False
-    checks = (node for node in tree.body if not isinstance(node, ast.Import | ast.ImportFrom))
-    if all(map(_prints_comparison, checks)):
+    checks = [node for node in tree.body if not isinstance(node, ast.Import | ast.ImportFrom)]
+    if checks and all(map(_prints_comparison, checks)):
         return True
 
-    guarded: set[ast.AST] = set()  # in ``try`` and ``with`` blocks, a comparison may exist to raise an exception
+    # A comparison may exist to raise an exception: in ``try`` and ``with``, or in a function for ``assertRaises``.
+    arguments = (argument for node in ast.walk(tree) if isinstance(node, ast.Call) for argument in node.args)
+    passed_names = {argument.id for argument in arguments if isinstance(argument, ast.Name)}
+    guarded: set[ast.AST] = set()
     for node in ast.walk(tree):
         match node:
-            case ast.Try() | ast.With():
+            case ast.Try() | ast.TryStar() | ast.With() | ast.AsyncWith():
+                guarded.update(ast.walk(node))
+            case ast.FunctionDef(name=name) if name in passed_names:
                 guarded.update(ast.walk(node))
             case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
                 return True

@@ -16,6 +16,7 @@ from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import with_tries
+from halo_forge.results.vacuous_tests import has_vacuous_test
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import (
@@ -197,6 +198,20 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
 def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
     problems = [*PROBLEMS[:9], Problem("p9", "p", Language.PYTHON, tests=tests)]
     assert kinds(result(all_right(), problems)) == ([("idle_tests", 1, 2)] if is_idle else [])
+
+
+@pytest.mark.parametrize(
+    ("tests", "is_idle"),
+    [
+        ("async def test_a():\n    async with raises(TypeError):\n        f(1) < 2", False),
+        ("try:\n    f(1) < 2\nexcept* TypeError:\n    pass", False),
+        ("def test_a(self):\n    def less():\n        f(1) < 2\n    self.assertRaises(TypeError, less)", False),
+        ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
+        ("from checks import *  # the tests are in that module", False),
+    ],
+)
+def test_a_suite_that_can_fail_by_an_exception_is_not_idle(tests: str, is_idle: bool) -> None:
+    assert has_vacuous_test(tests) is is_idle
 
 
 @pytest.mark.parametrize(("commands", "is_suspect"), [(("date", "date"), True), (("date", "date -u"), False)])
