@@ -38,7 +38,7 @@ class Outputs:
     @classmethod
     def declared(cls, spec: RunSpec, result: Path, problems: Iterable[Problem] = ()) -> Outputs:
         """Check all files of the run whose result file is `result`, and return the paths of the optional ones."""
-        sample_results = _sample_results_output(spec, result) if spec.results_jsonl else None
+        sample_results = sample_results_output(spec, result) if spec.results_jsonl else None
         page = page_output(spec.html, result_name(result), creates=result.parent)
         official = official_outputs(result) if instance_ids(problems) else []
         declare(reads=spec.inputs, writes=[*run_outputs(result), *official, sample_results, page])
@@ -174,7 +174,7 @@ def check_writable(folder: Path, what: str) -> None:
         raise UserError(f"{what}: {existing} cannot be written to; choose another place")
 
 
-def _sample_results_output(spec: RunSpec, result: Path) -> Output:
+def sample_results_output(spec: RunSpec, result: Path) -> Output:
     """The file of ``--results-jsonl``: ``NAME_results.jsonl``, beside the scored samples or else beside the result."""
     named_after = result if spec.samples_file is None else Path(spec.samples_file)
     if named_after.name in ("", ".."):  # a folder of samples that is given as "." or ".."

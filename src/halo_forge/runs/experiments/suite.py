@@ -34,7 +34,7 @@ from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_i
 from halo_forge.runs.experiments.suite_file import Suite, within
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.opening_notes import kept_revision_note
-from halo_forge.runs.outputs import page_output, path_of, run_outputs, write_file
+from halo_forge.runs.outputs import page_output, path_of, run_outputs, sample_results_output, write_file
 from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import stored_prompt_revision
@@ -221,6 +221,8 @@ def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard
 
 def _complete_result(suite: Suite, spec: RunSpec, inputs_hash: str) -> Result | None:
     """The stored result of `spec`, if it was recorded as complete with these inputs; otherwise ``None``."""
+    if spec.results_jsonl and not sample_results_output(spec, Path(str(spec.output))).path.exists():
+        return None
     with contextlib.suppress(OSError, ResultFileError):
         if _line_of(spec, inputs_hash) in (suite.folder / _COMPLETE_CELLS_FILE).read_bytes():
             return load_results([str(spec.output)]).results[0]

@@ -99,6 +99,17 @@ def test_a_complete_cell_runs_again_if_the_user_asks_or_its_result_has_changed(c
     assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p"]
 
 
+def test_a_complete_cell_writes_its_deleted_results_jsonl_again() -> None:
+    with_file, file = suite(BAD, results_jsonl=True), Path("out/p/bad_results.jsonl")
+    measured(with_file)
+    assert cells(measured(with_file)[1]) == ["[1/1] bad on p: complete"]
+
+    written = file.read_bytes()
+    file.unlink()
+    measured(with_file)
+    assert file.read_bytes() == written
+
+
 def test_the_ranking_does_not_depend_on_the_order_of_the_benchmarks() -> None:
     write_problems("a", "q.jsonl")
     benchmarks = ["p.jsonl", {"prompts": "q.jsonl", "k": 5}]
