@@ -119,6 +119,17 @@ def test_a_fresh_suite_that_stops_in_its_first_cell_resumes_without_the_old_resu
     assert (Path("out/p/f.samples.jsonl.old-1").exists(), list(Path("out/p").glob("*.old-2"))) == (True, [])
 
 
+def test_a_complete_cell_writes_its_deleted_results_jsonl_again() -> None:
+    with_file, file = suite(BAD, results_jsonl=True), Path("out/p/bad_results.jsonl")
+    measured(with_file)
+    assert cells(measured(with_file)[1]) == ["[1/1] bad on p: complete"]
+
+    written = file.read_bytes()
+    file.unlink()
+    measured(with_file)
+    assert file.read_bytes() == written
+
+
 def test_the_ranking_does_not_depend_on_the_order_of_the_benchmarks() -> None:
     write_problems("a", "q.jsonl")
     benchmarks = ["p.jsonl", {"prompts": "q.jsonl", "k": 5}]
