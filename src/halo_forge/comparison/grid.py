@@ -117,8 +117,10 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     files = {result.path: quote_path(stem(result.path)) for result in results}
     folders = {result.path: quote_path(_folder(result)) for result in results}
     places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
-    disambiguated = dict(models)  # the last resort: a path in place of each model name that a benchmark has twice
+    disambiguated = dict(models)  # a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
-    return min(filter(tells_results_apart, [models, *places, disambiguated]), key=lambda names: len({*names.values()}))
+    paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
+    candidates = filter(tells_results_apart, [models, *places, disambiguated])
+    return min(candidates, key=lambda names: len({*names.values()}), default=paths)

@@ -67,6 +67,12 @@ def test_a_column_is_not_named_after_the_file_of_a_model() -> None:
     assert list(cells or ()) == [("a", "t 1"), ("b", "t 1"), ("b", "t 2")]
 
 
+def test_a_model_that_is_named_like_another_result_gets_its_own_row() -> None:
+    twins = [on("m", "x", "p", "a/r.json"), on("m", "x", "p", "b/r.json")]
+    results = [*twins, on("a/r.json", "x", "p", "a/s.json"), on("m", "y", "q", "a/t.json")]
+    assert len(as_grid(results) or ()) == 4
+
+
 def test_a_column_keeps_its_name_if_its_first_result_states_none() -> None:
     cells = as_grid([on("other", None, "p"), on("a", "x", "p"), on("a", "y", "q")])
     assert list(cells or ()) == [("other", "x"), ("a", "x"), ("a", "y")]
