@@ -141,6 +141,16 @@ def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: Mod
     assert (tmp_path / "Modelfile").read_text() == made.modelfile.read_text()
 
 
+@pytest.mark.parametrize("kept_bytes", [0, -5000])
+def test_a_file_that_was_cut_off_is_converted_again(
+    model: Path, made: ModelExport, tmp_path: Path, kept_bytes: int
+) -> None:
+    copy = shutil.copytree(made.gguf.parent, tmp_path / "copy")
+    for file in copy.iterdir() if kept_bytes == 0 else [copy / made.gguf.name]:  # as if the copy's disk was full
+        file.write_bytes(file.read_bytes()[:kept_bytes])
+    assert export(model, copy, quantization="q8_0").gguf.read_bytes() == made.gguf.read_bytes()
+
+
 def test_a_name_that_is_too_long_is_refused(model: Path, tmp_path: Path) -> None:
     with pytest.raises(StoreError, match="name too long"):
         export(model, tmp_path / ("x" * 300), quantization="f16")

@@ -108,7 +108,7 @@ def export_model(
     name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
     folder = Path("models", name) if spec.output is None else Path(spec.output)
     gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)  # --gguf names an existing file
-    needs_conversion = spec.gguf is None and (spec.fresh or not os.path.exists(gguf))
+    needs_conversion = spec.gguf is None and (spec.fresh or not _is_complete(gguf))
     if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
     with waiting(listener, f"reading {source.name}"):
@@ -155,6 +155,14 @@ def _find_source(spec: ModelExportSpec) -> ModelSource:
     return source
 
 
+def _is_complete(gguf: Path) -> bool:
+    """Whether the file exists and can be reused. A copy of the folder may have cut it off."""
+    try:
+        return os.path.isfile(gguf) and bool(read_header(gguf))
+    except ModelError:
+        return False
+
+
 def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> JSONObject:
     """The inputs that determine the GGUF file. They are stored to recognise the same export later."""
     model = {"model_sha256": weights.sha256(), "config_sha256": weights.config_sha256()}
@@ -187,7 +195,7 @@ def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, 
     done_marker.lock_directory(folder)
     set_aside_from(folder, outputs if fresh else [])
     # A failed export leaves only its record, which must not stop the corrected command.
-    if not any(output.path.exists() for output in outputs if output.path != record):
+    if not any(output.is_ours() for output in outputs if output.path != record):
         write_file(record, encode_document(identity))
     elif changes := differences(read_document(record), identity):
         raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
