@@ -156,6 +156,11 @@ def test_a_name_that_is_too_long_is_refused(model: Path, tmp_path: Path) -> None
         export(model, tmp_path / ("x" * 300), quantization="f16")
 
 
+def test_an_empty_output_does_not_stand_for_the_working_directory() -> None:
+    with pytest.raises(UserError, match="--output is empty"):
+        ModelExportSpec(model="m", output="")
+
+
 def test_a_folder_with_other_files_is_refused(model: Path) -> None:
     with pytest.raises(StoreError, match="exists, and is not recognised"):
         export(model, model, quantization="f16")

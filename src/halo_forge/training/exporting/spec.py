@@ -99,7 +99,9 @@ class ModelExportSpec(Settings, frozen=True):
     fresh: bool = False
 
     @model_validator(mode="after")
-    def _converts_or_checks(self) -> Self:
+    def _is_consistent(self) -> Self:
+        if self.output == "":  # as from a shell variable that is not set
+            raise UserError("--output is empty; name a folder, or leave it out")
         conflicting_options = self.given().keys() & {"quantization", "imatrix", "llama_cpp"}
         if self.gguf is not None and conflicting_options:
             option = option_of(min(conflicting_options))
