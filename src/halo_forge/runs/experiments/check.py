@@ -105,9 +105,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
     run = source.plan(judging.problems)
-    # A complete run needs no model, so skip the checks that would fail if its server is down.
     is_complete = run.judged == run.samples and run.completion_tokens == 0
-    return check_and_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
+    # The server of a complete run may be down. But local files are checked, because they may hold other weights now.
+    if not dry_run or (is_complete and not _file_states(spec)):
+        return run
+    return check_and_plan(source, spec, chosen, judging)
 
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:

@@ -242,6 +242,13 @@ def test_the_dry_run_finds_that_a_complete_cell_had_other_packages() -> None:
     assert "judged with other settings (numpy" in refusal(plan_suite, suite(BAD, samples=1), ignore, threading.Event())
 
 
+def test_the_dry_run_finds_that_a_complete_cell_had_other_weights() -> None:
+    measured(suite(BAD, samples=1))
+    assert plan_suite(suite(BAD, samples=1), ignore, threading.Event()).completion_tokens == 0
+    write_answers("bad.jsonl", **dict.fromkeys("abcdefgh", (RIGHT,)))
+    assert "other settings (model.sha256" in refusal(plan_suite, suite(BAD, samples=1), ignore, threading.Event())
+
+
 def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) -> None:
     def digests(**specs: RunSpec) -> dict[str, str]:
         return check_in_child(CheckRequest(specs, 0.05, dry_run=False), ignore, threading.Event()).digests
