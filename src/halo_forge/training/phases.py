@@ -45,7 +45,7 @@ from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Event, Finished, Listener, Note, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
@@ -302,8 +302,13 @@ class PhaseRunner:
     def _is_done(self, output: Path) -> bool:
         if not is_complete(output) or self._needs_rejudging(output):
             return False
-        counted: int = json.loads(output.read_bytes()).get("samples", {}).get("total", 0)
-        return len(peek(RunFiles.of(output)).judged) >= counted  # the summary reads the samples too
+
+        # The selection and the summary read the samples too, so those of every try must still be there.
+        data, run = json.loads(output.read_bytes()), RunFiles.of(output)
+        counted = [(run, data.get("samples", {}).get("total", 0))]
+        for number, later in data.get("later_tries", {}).items():
+            counted.append((run.of_try(Feedback.ERRORS, int(number)), later["samples"]))
+        return all(len(peek(stored).judged) >= count for stored, count in counted)
 
     def _needs_rejudging(self, output: Path) -> bool:
         identity = read_identity(RunFiles.of(output))

@@ -46,7 +46,7 @@ from halo_forge.training.rounds import Rounds
 from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import strict_counts
 from halo_forge.training.teacher import Teacher
-from halo_forge.types import FinishReason, Outcome, PromptStyle
+from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
 from support.rafting import WRONG, candidate, problem
 from support.running import Events, write_lines, write_problems
@@ -211,6 +211,20 @@ def test_a_phase_that_has_lost_samples_is_resumed(tmp_path: Path, monkeypatch: p
     if samples := [candidate("a", index) for index in range(stored)]:
         lines = (encode_judged(JudgedSample(one.sample, one.verdict, Times())) for one in samples)
         RunFiles.of(output).samples.write_bytes(b"".join(lines))
+    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(2, 0.8), 7, output)
+    assert bool(called) is (stored < 2)
+
+
+@pytest.mark.parametrize("stored", [0, 1, 2])
+def test_a_phase_that_has_lost_tries_is_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int) -> None:
+    called, output = executed(monkeypatch, missing=0), tmp_path / "x.json"
+    complete = {"missing": 0, "unscored": 0}
+    output.write_text(json.dumps(complete | {"later_tries": {"2": complete | {"samples": 2}}}))
+    if samples := [candidate("a", index) for index in range(stored)]:
+        second_tries = RunFiles.of(output).of_try(Feedback.ERRORS, 2).samples
+        second_tries.parent.mkdir()
+        lines = (encode_judged(JudgedSample(one.sample, one.verdict, Times())) for one in samples)
+        second_tries.write_bytes(b"".join(lines))
     runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(2, 0.8), 7, output)
     assert bool(called) is (stored < 2)
 
