@@ -44,7 +44,7 @@ from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Event, Finished, Listener, Note, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
@@ -341,8 +341,14 @@ def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:
         data = json.loads(result.read_bytes())
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
-        stored = sum(1 for _ in intact_lines(RunFiles.of(result).samples, decode_judged))
+        return missing == 0 and (allow_unjudged or unscored == 0) and _has_all_samples(RunFiles.of(result), data)
     except (OSError, ValueError, KeyError):
         return False
-    has_lost_samples = stored < data.get("samples", {}).get("total", 0)  # their file was deleted or damaged
-    return bool(missing == 0 and not has_lost_samples and (allow_unjudged or unscored == 0))
+
+
+def _has_all_samples(run: RunFiles, result: JSONObject) -> bool:
+    """Whether the samples that a result counts are still there. A file of them may have been deleted or damaged."""
+    counts = {run.samples: result.get("samples", {}).get("total", 0)}
+    for number, later in result.get("later_tries", {}).items():
+        counts[run.of_try(Feedback.ERRORS, int(number)).samples] = later["samples"]
+    return all(sum(1 for _ in intact_lines(file, decode_judged)) >= count for file, count in counts.items())
