@@ -14,9 +14,9 @@ from halo_forge.results.schema import Result
 
 BASE = "base"  # the name of the result of the model that another trainer's checkpoints started from
 _ID_LENGTH = 16
-_CHECKPOINT_PATH = re.compile(r"(?P<run>.*)checkpoint-(?P<step>\d+)/?")
+_CHECKPOINT_PATH = re.compile(r"^(?P<run>.*)checkpoint-(?P<number>\d+)/?$")
 # Matches "models/sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
-_STAGE_PATH = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
+_STAGE_PATH = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<number>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
 
 
 def stage_id(sha256: str) -> str:
@@ -58,25 +58,18 @@ def _model_path(result: Result) -> str:
     return re.sub(r".*://.*#", "", str(result.setting("model", "source")))
 
 
-def _run_of(result: Result, path: re.Match[str]) -> tuple[str, str]:
-    """The benchmark, and the run that a path names on it. Each benchmark may have its own folder of results."""
-    return str(result.setting("problems", "hash")), path["run"]
+def _file_path(result: Result) -> str:
+    return result.path.removesuffix(".json")
+
+
+def _is_base(result: Result) -> bool:
+    return BASE in (result.name, _file_path(result).rpartition("/")[2])
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
-    """N for ``checkpoint-N`` and -1 for `BASE`, unless the checkpoints are those of several runs."""
-    numbers: list[int | None] = []
-    runs = set()
-    for result in results:
-        source, file = _model_path(result), result.path.removesuffix(".json")
-        if BASE in (result.name, file.rpartition("/")[2]):  # its model may be a checkpoint of another run
-            numbers.append(-1)
-        elif match := _CHECKPOINT_PATH.fullmatch(source) or _CHECKPOINT_PATH.fullmatch(file):
-            runs.add(_run_of(result, match))
-            numbers.append(int(match["step"]))
-        else:
-            numbers.append(None)
-    return numbers if len(dict(runs)) == len(runs) else []
+    """N for ``checkpoint-N``, and -1 for `BASE`, whose model may be a checkpoint of another run."""
+    steps = _numbers_from_paths(results, _CHECKPOINT_PATH, skip=_is_base)
+    return [-1 if _is_base(result) else step for result, step in zip(results, steps, strict=True)]
 
 
 def _numbers_from_stage_ids(results: Sequence[Result]) -> Iterator[list[int | None]]:
@@ -94,16 +87,25 @@ def _stage_ids(result: Result) -> list[str]:
 
 
 def _numbers_from_names(results: Sequence[Result]) -> list[int | None]:
-    """The numbers of the models that have no recorded stage ids."""
-    by_model = _numbers_from_paths(results, _model_path)
-    by_file = _numbers_from_paths(results, lambda result: result.path.removesuffix(".json"))
+    """0 for ``sft`` and N for ``cycle_N``, for the models that have no recorded stage ids."""
+    return _numbers_from_paths(results, _STAGE_PATH, skip=lambda result: bool(result.setting("model", "stages")))
+
+
+def _numbers_from_paths(
+    results: Sequence[Result], pattern: re.Pattern[str], skip: Callable[[Result], bool]
+) -> list[int | None]:
+    """The number in each model's path, or else in its result file's. Paths that name several runs give none."""
+
+    def numbers(path_of: Callable[[Result], str]) -> list[int | None]:
+        matches = [None if skip(result) else pattern.search(path_of(result)) for result in results]
+        runs = {  # each benchmark may have its own folder of results
+            (str(result.setting("problems", "hash")), match["run"])
+            for result, match in zip(results, matches, strict=True)
+            if match and match["number"]
+        }
+        if len(dict(runs)) < len(runs):
+            return [None] * len(results)
+        return [None if match is None else int(match["number"] or 0) for match in matches]
+
+    by_model, by_file = numbers(_model_path), numbers(_file_path)
     return [file if model is None else model for model, file in zip(by_model, by_file, strict=True)]
-
-
-def _numbers_from_paths(results: Sequence[Result], path_of: Callable[[Result], str]) -> list[int | None]:
-    """0 for a path that ends in ``sft``, and N for ``cycle_N``, unless the cycles are those of several runs."""
-    matches = [None if result.setting("model", "stages") else _STAGE_PATH.search(path_of(result)) for result in results]
-    runs = {_run_of(result, match) for result, match in zip(results, matches, strict=True) if match and match["cycle"]}
-    if len(dict(runs)) < len(runs):
-        return [None] * len(results)
-    return [None if match is None else int(match["cycle"] or 0) for match in matches]

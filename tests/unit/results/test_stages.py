@@ -39,6 +39,14 @@ def test_a_servers_models_are_known_by_their_result_files() -> None:
     assert stage_numbers([of(name, source="http://host/v1") for name in ("cycle_2", "sft", "other")]) == [2, 0, None]
 
 
+def test_some_stages_may_be_known_by_their_directories_and_others_by_their_result_files() -> None:
+    for stage in ("cycle_", "checkpoint-"):
+        local = of(f"results/{stage}10", source=f"out/{stage}10")
+        for source in ("model.gguf", "http://host/v1#tuned", f"/data/out/{stage}9"):
+            assert stage_numbers([local, of(f"results/{stage}9", source=source)]) == [10, 9]
+            assert stage_numbers([local, of(f"other/{stage}9", source=source)]) == [None, None], "two runs"
+
+
 def test_each_benchmark_may_have_its_own_folder_of_result_files() -> None:
     def on(problems: str, *paths: str) -> list[Result]:
         return [result(path, [(1, 1)], {"problems": {"hash": problems}}) for path in paths]
