@@ -72,6 +72,16 @@ def test_a_teacher_that_was_cut_off_is_advised_its_own_limit() -> None:
     assert said.endswith("a higher --teacher-option max-tokens (or max_tokens, if a problem has its own)")
 
 
+def test_greedy_sampling_is_advised_a_temperature_instead_of_more_samples() -> None:
+    failed, greedy = drawn(3, Outcome.COMPILE_ERROR), replace(PLAN, drawn=Sampling(4, 0.0))
+    assert advice(failed, SelectionRules()).endswith("or more --train-samples")
+    assert advice(failed, SelectionRules(), greedy).endswith("or a --train-temperature above 0")
+
+    teacher = RaftSettings(teacher="big", teacher_option=["temperature=0"]).chosen_teacher()
+    said = advice(failed, SelectionRules(), replace(PLAN, teacher=teacher))
+    assert said.endswith("or a --teacher-option temperature above 0")
+
+
 @pytest.mark.parametrize(
     ("ending", "is_cut", "is_advised"),
     [(Ending.STEP_LIMIT, False, True), (Ending.FORMAT_ERRORS, True, True), (Ending.FORMAT_ERRORS, False, False)],

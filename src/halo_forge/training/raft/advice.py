@@ -39,7 +39,10 @@ def why_nothing_was_kept(
         return f"{message}; start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
     if Dropped.NOT_GOOD_ENOUGH in dropped:
         teacher = "a --teacher" if plan.teacher is None else "another --teacher"
-        return f"{message}; start over (--fresh) with easier problems, {teacher}, or more --train-samples"
+        sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
+        temperature = "--train-temperature" if plan.teacher is None else "--teacher-option temperature"
+        more_answers = f"a {temperature} above 0" if sampling.temperature == 0 else "more --train-samples"
+        return f"{message}; start over (--fresh) with easier problems, {teacher}, or {more_answers}"
     return message
 
 
