@@ -47,7 +47,7 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
     """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
     Settings of runs (any ``*.run.json``) and earlier comparisons are skipped, because a shell pattern such as
-    ``results/*.json`` matches them too.
+    ``results/*.json`` matches them too. In such a pattern, so are other JSON objects, such as a training's plan.
 
     Args:
         unfinished: also read running and stopped runs, as results with `Result.unfinished`. A run that is being
@@ -58,6 +58,7 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
     """
     loaded = LoadedResults([], [])
     seen: set[str] = set()
+    is_pattern = is_shell_pattern(sources)
     for source in sources:
         if isinstance(source, Result):
             loaded.results.append(source)
@@ -75,14 +76,14 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
                 continue
             seen.add(real_path)
             if run is None:
-                _load_file(file, loaded)
+                _load_file(file, loaded, is_pattern=is_pattern)
             else:
                 loaded.results.append(read_unfinished(run))
         for result in loaded.results[first_new:]:
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
         loaded.results[first_new:] = _baseline_first(loaded.results[first_new:])
-    results = _baseline_first(loaded.results) if is_shell_pattern(sources) else loaded.results
+    results = _baseline_first(loaded.results) if is_pattern else loaded.results
     return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
 
 
@@ -114,7 +115,7 @@ def _unfinished_error(result: Result) -> ResultFileError:
     )
 
 
-def _load_file(path: str, loaded: LoadedResults) -> None:
+def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
     """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
     if path.endswith(_RUN_JSON) and os.path.isfile(path):  # a run's settings
         if (run := files_of_run(path)) is not None and not run.result.exists():
@@ -136,6 +137,8 @@ def _load_file(path: str, loaded: LoadedResults) -> None:
         loaded.notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
     elif swe_bench.is_report(data):
         loaded.results.append(swe_bench.read_report(data, source))
+    elif is_pattern and "pass_at_k" not in data and not _is_output_of_run(Path(path)):
+        loaded.notes.append(f"{quote_path(path)} is not a result; skipped")
     else:
         loaded.results.append(read_result(data, source))
 

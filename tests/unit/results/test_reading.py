@@ -193,6 +193,19 @@ def test_what_a_shell_finds_beside_results_is_passed_over(tmp_path: Path) -> Non
     ]
 
 
+def test_a_pattern_in_the_folder_of_a_training_skips_its_plan(tmp_path: Path) -> None:
+    write_result(tmp_path / "final.json", PAIRS)
+    for name in ("final.run.json", "plan.json"):
+        (tmp_path / name).write_text('{"problems": {}}')
+    loaded = load_results(sorted(tmp_path.glob("*.json")))
+    assert [result.name for result in loaded.results] == ["final"]
+    assert loaded.notes == [f"{tmp_path}/plan.json is not a result; skipped"]
+
+    (tmp_path / "final.json").write_text("{}")
+    with pytest.raises(ResultFileError, match=r"final\.json: not a result"):
+        load_results(sorted(tmp_path.glob("*.json")))
+
+
 def test_names_tell_results_apart(tmp_path: Path) -> None:
     one = write_result(tmp_path / "sft" / "r.json", PAIRS, **{"run.model": {"name": "m"}})
     two = write_result(tmp_path / "raft" / "r.json", PAIRS, **{"run.model": {"name": "m"}})
