@@ -117,6 +117,8 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     files = {result.path: quote_path(stem(result.path)) for result in results}
     folders = {result.path: quote_path(_folder(result)) for result in results}
     places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
+    sampled = {result.path: models[result.path] for result in results if "sampling" in result.run}
+    places = [*(names | sampled for names in places), *places]  # a run keeps its model's name, unless that adds rows
     disambiguated = dict(models)  # a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)

@@ -84,6 +84,14 @@ def test_a_result_without_hashes_does_not_join_two_sets_with_the_same_ids() -> N
     assert list(cells or ()) == [("other", "x"), ("a", "x"), ("b", "y")]
 
 
+def test_a_run_keeps_the_name_of_its_model_beside_scored_samples() -> None:
+    scored = [on(f"{name}-samples", name, ids, f"theirs/{name}.json") for name, ids in ("xp", "yq")]
+    for result in scored:
+        del result.run["sampling"]
+    sampled = [on("a", name, ids, f"results/a-{name}.json") for name, ids in ("xp", "yq")]
+    assert list(as_grid([*scored, *sampled]) or ()) == [("theirs", "x"), ("theirs", "y"), ("a", "x"), ("a", "y")]
+
+
 def test_runs_of_different_models_share_no_row_though_their_files_have_one_name() -> None:
     on_x = [on("a", "x", "p", "x/1.json"), on("a", "x", "p", "x/2.json")]
     cells = as_grid([*on_x, on("b", "y", "q", "y/1.json"), on("c", "y", "q", "y/2.json")])
