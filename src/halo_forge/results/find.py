@@ -125,6 +125,10 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
         if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
             raise _unfinished_error(read_unfinished(run))
         loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
+    owner = files_of_run(re.sub(r"\.\w+\.jsonl$", ".json", path))  # ``results/*`` matches x.problems.jsonl too
+    if owner is not None and Path(path) in set(owner.all()) - {owner.result, owner.samples}:
+        advice = f"name {quote_path(str(owner.result))}, or its folder"
+        raise ResultFileError(f"{quote_path(path)} is a run's own file, not a result; {advice}")
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them") as stream:
         if _has_sample_lines(path):

@@ -206,6 +206,15 @@ def test_a_pattern_in_the_folder_of_a_training_skips_its_plan(tmp_path: Path) ->
         load_results(sorted(tmp_path.glob("*.json")))
 
 
+@pytest.mark.parametrize("part", ["problems", "hardware"])
+def test_another_file_of_a_run_is_not_called_unjudged_samples(tmp_path: Path, part: str) -> None:
+    write_result(tmp_path / "a.json", PAIRS)
+    for name in ("a.run.json", f"a.{part}.jsonl"):
+        (tmp_path / name).write_text('{"id": "p0", "problems": {}}')
+    with pytest.raises(ResultFileError, match=rf"a\.{part}\.jsonl is a run's own file, not a result; name .*/a\.json"):
+        load(*sorted(tmp_path.glob("*")))
+
+
 def test_names_tell_results_apart(tmp_path: Path) -> None:
     one = write_result(tmp_path / "sft" / "r.json", PAIRS, **{"run.model": {"name": "m"}})
     two = write_result(tmp_path / "raft" / "r.json", PAIRS, **{"run.model": {"name": "m"}})
