@@ -90,7 +90,8 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
     a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
     for result in (a, b):  # the longest answers finish last, so missing samples would bias the outcome
-        if result.total_missing if isinstance(result, AfterTries) else result.missing:
+        tries = result.max_tries if isinstance(result, AfterTries) else 1
+        if any(counts.missing for number, counts in result.all_tries.items() if number <= tries):
             return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 

@@ -14,7 +14,7 @@ from halo_forge.comparison import Candidate, GateOutcome, Requirement, Rule, com
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
 from halo_forge.report.gate_text import gate_lines
-from support.comparing import changed, discordant, result
+from support.comparing import RUN, changed, discordant, result
 
 PASSED, FAILED, UNDECIDED = GateOutcome.PASSED, GateOutcome.FAILED, GateOutcome.UNDECIDED
 Counts = list[tuple[int, int]]
@@ -50,6 +50,15 @@ def test_a_result_with_missing_samples_passes_no_gate(incomplete: str) -> None:
     assert gate is not None
     assert gate.outcome is UNDECIDED
     assert gate.candidates[0].why_not == f"{incomplete} lacks samples; finish its run"
+
+
+@pytest.mark.parametrize(("tries", "outcome"), [(1, PASSED), (2, PASSED), (3, UNDECIDED)])
+def test_only_the_compared_tries_have_to_be_complete(tries: int, outcome: GateOutcome) -> None:
+    base, new = (result(name, [(1, 1)] * 200, RUN | {"tries": 3}) for name in ("base", "new"))
+    new = changed(new, later_tries={2: {}, 3: {"missing": 1}})
+    gate = compare([base, new], require="no-worse", margin=3, tries=tries).gate
+    assert gate is not None
+    assert gate.outcome is outcome
 
 
 def test_equal_differences_give_no_interval_of_width_0() -> None:
