@@ -125,10 +125,13 @@ class Row:
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
-        values = [self._take(name) for name in names if name in self.unread]
-        if len(values) == 1 and (messages := _as_messages(values[0])):
-            return messages
-        return "\n\n".join(map(_as_text, values)) or None
+        values = {name: self._take(name) for name in names if name in self.unread}
+        for name, value in values.items():
+            if messages := _as_messages(value):
+                if len(values) > 1:
+                    raise UnreadableRow(f"'{name}' has messages, which cannot be joined with a column; name it alone")
+                return messages
+        return "\n\n".join(map(_as_text, values.values())) or None
 
     def _take(self, name: str) -> Any:
         """The value of a column; ``None`` if it is empty, or has been used already."""

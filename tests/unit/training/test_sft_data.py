@@ -281,6 +281,12 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
     assert row.converted(True, lambda _: False) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
 
+@pytest.mark.parametrize(("prompt", "answer"), [("text turns", "say"), ("say", "turns text")])
+def test_messages_are_not_joined_with_another_column(file: Callable[..., str], prompt: str, answer: str) -> None:
+    with pytest.raises(SampleFileError, match="'turns' has messages, which cannot be joined"):
+        read_named(file({"text": "c", "turns": TURNS[1:3], "say": "a"}), prompt, answer)
+
+
 def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., str]) -> None:
     assert read_named(file({"ask": "q", "say": TURNS[:3]}), "ask", "say") == [("[s:s][u:q]", "a|")]
     assert read_named(file({"ask": "r", "say": TURNS}), "ask", "say") == [("[s:s][u:q][a:a][u:r]", "b|")]
