@@ -188,6 +188,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"Instruction": "q", "Response": ["a"]}, [("[u:q]", "a|")]),
         ({"instruction": "q", "instances": [{"input": "i", "output": "a"}]}, [("[u:q\n\ni]", "a|")]),
         ({"question": "q", "query": "SELECT a FROM b", "sql": {"from": "b"}}, [("[u:q]", "SELECT a FROM b|")]),
+        ({"question": "q", "query": "(SELECT*FROM(b)) UNION c"}, [("[u:q]", "(SELECT*FROM(b)) UNION c|")]),
         ({"question": "q", "query": "SELECT a FROM b", "answer": "a"}, [("[u:q\n\nSELECT a FROM b]", "a|")]),
         ({"query": "r", "response": "b", "history": [["q", "a"]]}, [("[u:q]", "a|"), ("[u:q][a:a][u:r]", "b|")]),
         ({"prompt": TURNS[:4], "completion": TURNS[4:]}, [("[s:s][u:q][a:a][u:r]", "b|")]),
