@@ -141,7 +141,7 @@ class Row:
         others = sorted(filter(_ANSWER.fullmatch, self.names - {"completion"}))
         columns = ["completion"] if "completion" in self._cells else others
         names = self._present(columns)
-        has_text = any(isinstance(self._cells[name], str) for name in names)
+        has_text = any(isinstance(self._cells.get(name), str) for name in columns)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if not names:

@@ -236,6 +236,11 @@ def test_the_usual_layouts(file: Callable[..., str], row: Any, learned: list[tup
     assert shown(read(file(row))) == learned
 
 
+def test_an_empty_answer_is_not_replaced_by_the_query(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="'completion' is empty"):
+        read(file({"question": "q", "query": "SELECT a FROM b", "answer": ""}))
+
+
 def test_the_user_can_name_the_columns(file: Callable[..., str]) -> None:
     spec = SftSpec(model="m", data="d", prompt_columns="Year, ask", answer_columns=["say", "why"])
     rows = file({"year": 2026, "Ask": "q", "say": "a", "why": "b", "output": "x"}, {"ask": "r", "say": "c"})
