@@ -27,7 +27,7 @@ _SYSTEM_PROMPTS = ("system", "system_prompt")
 _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_correct", "success", "resolved", "verified")
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
-_SQL = re.compile(r"\s*(SELECT|WITH)\s.*\bFROM\s", re.DOTALL | re.IGNORECASE)
+_SQL = re.compile(r"\W*(SELECT|WITH)\b.*\bFROM\b", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(  # a turn without its end token ends where the next one starts
     r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)"
     r"(?:<\|im_end\|>|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\Z)\s*",
@@ -125,10 +125,13 @@ class Row:
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""
-        values = [self._take(name) for name in names if name in self.unread]
-        if len(values) == 1 and (messages := _as_messages(values[0])):
-            return messages
-        return "\n\n".join(map(_as_text, values)) or None
+        values = {name: self._take(name) for name in names if name in self.unread}
+        for name, value in values.items():
+            if messages := _as_messages(value):
+                if len(values) > 1:
+                    raise UnreadableRow(f"'{name}' has messages, which cannot be joined with a column; name it alone")
+                return messages
+        return "\n\n".join(map(_as_text, values.values())) or None
 
     def _take(self, name: str) -> Any:
         """The value of a column; ``None`` if it is empty, or has been used already."""
@@ -138,7 +141,7 @@ class Row:
         others = sorted(filter(_ANSWER.fullmatch, self.names - {"completion"}))
         columns = ["completion"] if "completion" in self._cells else others
         names = self._present(columns)
-        has_text = any(isinstance(self._cells[name], str) for name in names)
+        has_text = any(isinstance(self._cells.get(name), str) for name in columns)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if not names:

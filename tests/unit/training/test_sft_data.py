@@ -188,6 +188,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"Instruction": "q", "Response": ["a"]}, [("[u:q]", "a|")]),
         ({"instruction": "q", "instances": [{"input": "i", "output": "a"}]}, [("[u:q\n\ni]", "a|")]),
         ({"question": "q", "query": "SELECT a FROM b", "sql": {"from": "b"}}, [("[u:q]", "SELECT a FROM b|")]),
+        ({"question": "q", "query": "(SELECT*FROM(b)) UNION c"}, [("[u:q]", "(SELECT*FROM(b)) UNION c|")]),
         ({"question": "q", "query": "SELECT a FROM b", "answer": "a"}, [("[u:q\n\nSELECT a FROM b]", "a|")]),
         ({"query": "r", "response": "b", "history": [["q", "a"]]}, [("[u:q]", "a|"), ("[u:q][a:a][u:r]", "b|")]),
         ({"prompt": TURNS[:4], "completion": TURNS[4:]}, [("[s:s][u:q][a:a][u:r]", "b|")]),
@@ -235,6 +236,11 @@ def test_the_usual_layouts(file: Callable[..., str], row: Any, learned: list[tup
     assert shown(read(file(row))) == learned
 
 
+def test_an_empty_answer_is_not_replaced_by_the_query(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="'completion' is empty"):
+        read(file({"question": "q", "query": "SELECT a FROM b", "answer": ""}))
+
+
 def test_the_user_can_name_the_columns(file: Callable[..., str]) -> None:
     spec = SftSpec(model="m", data="d", prompt_columns="Year, ask", answer_columns=["say", "why"])
     rows = file({"year": 2026, "Ask": "q", "say": "a", "why": "b", "output": "x"}, {"ask": "r", "say": "c"})
@@ -279,6 +285,12 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(True, lambda _: False) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
+
+
+@pytest.mark.parametrize(("prompt", "answer"), [("text turns", "say"), ("say", "turns text")])
+def test_messages_are_not_joined_with_another_column(file: Callable[..., str], prompt: str, answer: str) -> None:
+    with pytest.raises(SampleFileError, match="'turns' has messages, which cannot be joined"):
+        read_named(file({"text": "c", "turns": TURNS[1:3], "say": "a"}), prompt, answer)
 
 
 def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., str]) -> None:
