@@ -119,20 +119,14 @@ def publish(
     cancel: threading.Event,
 ) -> None:
     """Write the `lines` of ``--results-jsonl``, log to the trackers and write the report, each only if requested."""
-    path = Path(result.path)
     if outputs.sample_results is not None:
         texts = (json.dumps(line, default=str) for line in lines)  # a row of Parquet may have a date
         without_nan = (json.loads(text, parse_constant=lambda _: None) for text in texts)
         atomic_write(outputs.sample_results, (f"{json.dumps(line)}\n".encode() for line in without_nan))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
-    if trackers and (result.total_missing or result.total_unscored):
-        listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))
-    elif trackers:
-        from halo_forge.report.tracking.record import record_of
-
-        track(trackers, RunFiles.of(path), lambda run_id: [record_of(result, run_id, path)], listener, cancel)
+    track_result(result, trackers, listener, cancel)
     if outputs.page is not None:
-        write_page(outputs.page, path, listener)
+        write_page(outputs.page, Path(result.path), listener)
 
 
 def write_page(page: Path, result: Path, listener: Listener) -> None:
@@ -154,6 +148,17 @@ def write_comparison_page(page: Path, comparison: Comparison | Leaderboard, list
 
     write_file(page, to_html(comparison, evidences_of(comparison)))
     listener(Note(f"report   {page}"))
+
+
+def track_result(result: Result, trackers: Sequence[str], listener: Listener, cancel: threading.Event) -> None:
+    """Log a run's result to the trackers, if it is complete."""
+    if trackers and (result.total_missing or result.total_unscored):
+        listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))
+    elif trackers:
+        from halo_forge.report.tracking.record import record_of
+
+        path = Path(result.path)
+        track(trackers, RunFiles.of(path), lambda run_id: [record_of(result, run_id, path)], listener, cancel)
 
 
 def track(

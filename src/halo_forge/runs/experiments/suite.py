@@ -36,7 +36,7 @@ from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, sample_results_output, write_file
 from halo_forge.runs.precision import ALPHA
-from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.publish import track_result, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_prompt_revision
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.ownership import Output, declare, head_matches
@@ -90,9 +90,10 @@ def run_suite(
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        must_run = fresh or rejudge or spec.retry_refused or spec.track
+        must_run = fresh or rejudge or spec.retry_refused
         if not must_run and (stored_result := _complete_result(suite, spec, digest)) is not None:
             listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
+            track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
             results[cell] = stored_result
             continue
         listener(Note(title))

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from halo_forge.errors import Cancelled, SuiteFailed
 from halo_forge.models import fim
+from halo_forge.runs import fields, publish
 from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
@@ -205,6 +207,20 @@ def test_servers_name_their_rows_and_are_not_asked_about_complete_cells() -> Non
         f"[1/3] {hosts[0]} on p: complete; if its server has other weights now, add --fresh"
     )
     assert plan_suite(servers, ignore, threading.Event()).completion_tokens == 0
+
+
+def test_a_complete_cell_is_logged_to_a_tracker_without_its_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    reasons = [None, "no route", None]  # why each record is not logged
+    monkeypatch.setattr(fields, "find_spec", lambda name: SimpleNamespace(origin=name))
+    monkeypatch.setattr(publish, "post", lambda tracker, record, cancel: reasons.pop(0))
+    with serving() as first, serving(models=("other",)) as second:
+        tracked = suite(first.url, second.url, samples=1, limit=1, track="mlflow")
+        measured(tracked)
+    found, events = measured(tracked)
+    known, retried = (note for note in events.notes if note.startswith("mlflow: "))
+    assert (found.failures, reasons) == ({}, [])
+    assert known.startswith("mlflow: has this result already")
+    assert retried.startswith("mlflow: logged as run")
 
 
 def test_a_server_that_has_changed_its_model_gets_a_row_for_each() -> None:
