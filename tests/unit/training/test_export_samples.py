@@ -74,6 +74,15 @@ def test_the_folder_of_a_killed_export_is_removed_by_the_next(tmp_path: Path) ->
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.parametrize("rest", ["```", "```\n\nThis prints 1.\n"])
+def test_a_base_models_closing_fence_is_not_exported_alone(rest: str) -> None:
+    """Its prompt has opened the block, and with --stop, the fence does not end the answer."""
+    problem = Problem("p", "Print 1.", Language.PYTHON)
+    assert written(problem, f"print(1)\n{rest}", SampleForm.SOLUTION) == "```python\nprint(1)\n```"
+    whole = f"Here it is:\n```python\nprint(1)\n{rest}"
+    assert written(problem, whole, SampleForm.SOLUTION) == whole
+
+
 def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
     problem, code = Problem("p", "Write one().", Language.PYTHON), "def one():\n    return 1\n"
     assert written(problem, code, SampleForm.SOLUTION) == f"```python\n{code}```"

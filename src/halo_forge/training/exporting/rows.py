@@ -118,8 +118,8 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
     elif not problem.is_tree and problem.custom is None:  # a problem's own command may read the answer as it is
         text = without_special_tokens(text, problem.language)
         is_from_chat = answer.prompting.prompt_style is PromptStyle.CHAT  # its prompt may have asked for bare code
-        if not is_from_chat and _is_bare_program(problem, text):
-            text = code_block(text, problem.language.value)
+        if not is_from_chat and (program := _bare_program(problem, text)) is not None:
+            text = code_block(program, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
 
 
@@ -146,10 +146,11 @@ def _open_braces(code: str, language: Language) -> int:
     return masked.count("{") - masked.count("}")
 
 
-def _is_bare_program(problem: Problem, text: str) -> bool:
-    """Whether an answer is code and nothing else."""
+def _bare_program(problem: Problem, text: str) -> str | None:
+    """The code of an answer that has nothing else, or that closes a block which its prompt has opened."""
     code = extract_code(text, problem.language.value, problem.entry_point)
-    return code is not None and code.split() == text.split()
+    parts = (text, text.partition("\n```")[0])
+    return next((part for part in parts if code is not None and code.split() == part.split()), None)
 
 
 def grpo(problem: Problem, ground_truth: str) -> Row:
