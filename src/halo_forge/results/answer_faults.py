@@ -19,6 +19,7 @@ from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
 from halo_forge.types import (
+    Feedback,
     FinishReason,
     JSONObject,
     Outcome,
@@ -185,6 +186,7 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
     needs_chat = {"--tries": result.max_tries > 1, "--stop-after-code": result.setting("sampling", "stop_after_code")}
+    needs_chat["--feedback"] = result.feedback is Feedback.FULL
     for name in ("thinking", "think_budget", "reasoning_effort"):
         needs_chat[option_of(name)] = result.setting("sampling", name) is not None
     completion = "--prompt-style completion" + "".join(f" without {name}" for name, used in needs_chat.items() if used)

@@ -116,6 +116,7 @@ def test_the_remedy_depends_on_the_prompts(text: str, style: str, revision: int,
     ("settings", "option"),
     [
         ({"tries": 2}, "--tries"),
+        ({"tries": 2, "feedback": "full"}, "--tries without --feedback"),
         ({"sampling": {"stop_after_code": True}}, "--stop-after-code"),
         ({"sampling": {"thinking": False}}, "--thinking"),
         ({"sampling": {"think_budget": 99}}, "--think-budget"),
