@@ -222,7 +222,8 @@ def _path_in_folder(value: object, folder: str) -> object:
 
 def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:
     """Parse the section `title`: a list of names or tables, or a table of those. A bare name is the value of `key`."""
-    if isinstance(section, Mapping):
+    # With [models] in place of [[models]], the settings of one entry would each become an entry.
+    if isinstance(section, Mapping) and not _is_one_entry(section, key):
         section = [{"name": name, **(raw if isinstance(raw, Mapping) else {key: raw})} for name, raw in section.items()]
     if isinstance(section, str) or not isinstance(section, Sequence):
         raise UserError(f'{title} has to be a list; write {title} = ["…"], or [[{title}]] above each of them')
@@ -242,6 +243,11 @@ def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str
                     raise UserError(f'it would share its files with the earlier {quote(other)}; give name = "…"')
             entries[name] = entry
     return entries
+
+
+def _is_one_entry(section: Mapping[Any, object], key: str) -> bool:
+    names = {str(name).replace("-", "_") for name in section}
+    return isinstance(section.get(key), str) and len(names) > 1 and names <= {*_KEYS, "name"}
 
 
 def _top_level_entry(shared: dict[str, Any], entries: _Entries, title: str, key: str) -> _Entries:

@@ -93,6 +93,8 @@ def test_one_run_of_a_suite() -> None:
         (f'model = "c.gguf"\n{BOTH}', "there are both model and models"),
         ('models = ["a"]\nprompts = ["b", "c"]', "prompts takes one name or path; put anything else into benchmarks"),
         ('models = "a.gguf"', "models has to be a list"),
+        ('models = ["a"]\n[benchmarks]\nprompts = "demo"\nlimit = 3', "or [[benchmarks]] above each of them"),
+        ('benchmarks = ["demo"]\n[models]\nname = "small"\nmodel = "a"', "or [[models]] above each of them"),
         ("models = [3]", "entry 1 of models: model is no text"),
         ('models = [{name = "a"}]', "entry 1 of models: model is missing"),
         ('models = ["x/a.gguf", "y/A.gguf"]', "entry 2 of models: it would share its files with the earlier 'a'"),
