@@ -342,6 +342,8 @@ class _Reader:
         answers = _answer_positions(system + data.messages, len(system))
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record), len(system))
         encoded = encode_conversation(self.tokenizer, conversation)
+        if all(map(is_blank, questions)):  # then the system prompt has the task
+            questions = [message["content"] for message in messages if message["role"] == "system"]
         return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
 
 

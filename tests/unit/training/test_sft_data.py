@@ -685,6 +685,14 @@ def test_a_problem_in_a_chat_template_is_recognised_as_learned(file: Callable[..
     assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0, 1}]
 
 
+@pytest.mark.parametrize("question", [[], [{"role": "user", "content": ""}]])
+def test_a_problem_in_the_system_prompt_is_recognised_as_learned(file: Callable[..., str], question: list[Any]) -> None:
+    prompt = "Write a function that adds up the even numbers of a list."
+    messages = [{"role": "system", "content": prompt}, *question, {"role": "assistant", "content": "a"}]
+    data = read_data(file({"messages": messages}), CHAT, LONG, threading.Event())
+    assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0}]
+
+
 def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
     (tmp_path / "a.csv").write_text("prompt,completion\nü,a\n", encoding="cp1252")
     assert "is read as Windows-1252" in read_data(str(tmp_path / "a.csv"), CHAT, LONG, threading.Event()).notes[0]
