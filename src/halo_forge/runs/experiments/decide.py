@@ -47,7 +47,7 @@ from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_r
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
-from halo_forge.types import Problem
+from halo_forge.types import Limits, Problem
 from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -178,7 +178,7 @@ def _prepare(
     sides: list[Contender] = []
     for entry, name, output in zip(entries, names, outputs, strict=True):
         if isinstance(entry, Result):
-            _check_stored_result(entry, spec.for_problems(problem_set.problems))
+            _check_stored_result(entry, spec.for_problems(problem_set.problems), problem_set.limits)
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
@@ -302,7 +302,7 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     return folder
 
 
-def _check_stored_result(result: Result, other: RunSpec) -> None:
+def _check_stored_result(result: Result, other: RunSpec, limits: Limits) -> None:
     path = quote_path(result.path)
     if result.missing:  # they would bias the decision, as in `_check_complete`
         raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
@@ -314,6 +314,11 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     tokens = result.setting("sampling", "max_tokens")
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
+
+    # Each look checks all settings, but these are known before any sample is paid for.
+    config = other.judge_config(limits if other.harness is None else other.harness.limits).record()
+    run = result.run | {name: config[name] for name in ("limits", "compile_flags")}
+    _check_comparable([result, result.model_copy(update={"run": run, "path": "this command"})])
 
 
 def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
@@ -378,6 +383,10 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
     """The ids of the problems in both results. Raises `UserError` if the results are otherwise not comparable."""
     names = common_problems(results)
     shared = [r.model_copy(update={"problems": {name: (r.problems or {})[name] for name in names}}) for r in results]
-    if reasons := obstacles(shared):
-        raise UserError(f"not comparable: {'; '.join(reasons)}; give the options of the result that exists")
+    _check_comparable(shared)
     return names
+
+
+def _check_comparable(results: Sequence[Result]) -> None:
+    if reasons := obstacles(results):
+        raise UserError(f"not comparable: {'; '.join(reasons)}; give the options of the result that exists")

@@ -240,8 +240,11 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     assert decision.candidate.setting("sampling", "prompt_revision") == 1
     assert (read_json("out/bad.json")["run"]["part_of"], Path("bad.json").read_bytes()) == ("bad.json", before)
 
-    message = refusal(decided, "bad.json", SAME, time_limit=1, output="other")
-    assert re.fullmatch(r"not comparable: .*limit.*; give the options of the result that exists", message)
+    difference = "time limit (CPU seconds): 5 in bad.json, 1 in this command"
+    for command in (planned, decided):
+        message = refusal(command, "bad.json", SAME, time_limit=1, output="other")
+        assert message == f"not comparable: {difference}; give the options of the result that exists"
+    assert not Path("other").exists()
     for settings, message in [
         ({"output": "."}, "--output would replace bad.json, which is an input; choose another --output"),
         ({"tries": 2}, "--tries needs two models, and bad.json is a result; give its model, or use benchmark compare"),
