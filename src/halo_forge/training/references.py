@@ -6,6 +6,7 @@ import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
+from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_program
 from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
@@ -29,9 +30,7 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
     if tokenizer.style is PromptStyle.CHAT:
-        code = extract_program(problem, Sample(problem.id, 0, program, form, FinishReason.STOP))
-        is_prose_with_block = "```" in program and isinstance(code, str) and code.split() != program.split()
-        text = program if is_prose_with_block else f"```{problem.language.value}\n{program.rstrip()}\n```"
+        text = _chat_answer(problem, program, form)
     elif form is SampleForm.COMPLETION and program.startswith(problem.prompt):
         text = program.removeprefix(problem.prompt)
     elif form is not SampleForm.COMPLETION and "```" not in program:  # the prompt has opened a code block
@@ -39,6 +38,17 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     else:
         return None
     return Sample(problem.id, 0, text.replace("\r\n", "\n"), form, FinishReason.STOP)
+
+
+def _chat_answer(problem: Problem, program: str, form: SampleForm) -> str:
+    def is_read_in_part(text: str) -> bool:
+        code = extract_program(problem, Sample(problem.id, 0, text, form, FinishReason.STOP))
+        return "```" in program and isinstance(code, str) and code.split() != program.split()
+
+    if problem.solution_form is not SampleForm.COMPLETION and is_read_in_part(program):
+        return program  # prose with a code block
+    block = f"```{problem.language.value}\n{program.rstrip()}\n```"
+    return code_block(program, problem.language.value) if is_read_in_part(block) else block
 
 
 def passing_references(

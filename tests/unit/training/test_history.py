@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from halo_forge.answers.extract import extract_program
 from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
@@ -27,7 +28,7 @@ from halo_forge.training.raft import execute
 from halo_forge.training.references import as_answer, passing_references
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
-from halo_forge.types import Language, Problem, PromptStyle
+from halo_forge.types import Language, Problem, PromptStyle, SampleForm
 from halo_forge.types.events import Event, ignore
 from support.rafting import problem
 
@@ -182,6 +183,17 @@ def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, 
     answer = as_answer(Problem("p", "Print a fence.", Language.PYTHON, solution=solution), tokenizer)
     assert answer is not None
     assert answer.text == (f"```python\n{solution}\n```" if is_program else solution).replace("\r", "")
+
+
+@pytest.mark.parametrize("start", ['FENCE = """\n```\n"""\n', "# ```python\n# f()\n# ```\n"])
+def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: str) -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
+    prompt, body = start + "def f():\n", "    return 1\n"
+    one = Problem("p", prompt, Language.PYTHON, solution=body, solution_form=SampleForm.COMPLETION)
+    answer = as_answer(one, tokenizer)
+    assert answer is not None
+    assert answer.text.startswith("```")
+    assert extract_program(one, answer) == prompt + body
 
 
 @pytest.mark.slow
