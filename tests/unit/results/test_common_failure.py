@@ -73,6 +73,7 @@ RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.
             ["/usr/bin/ld: /tmp/cc{line}.o: in function `main':\n/usr/bin/ld: cannot find -lgmp: No such file"],
             "cannot find -lgmp",
         ),
+        (COMPILE, ["error[E0425]: cannot find function `{entry}_of` in this scope"], "cannot find function"),
         (RUNTIME, ["NotImplementedError:"], "NotImplementedError"),
         (RUNTIME, ["ended by SIGSEGV", "case 1 of 2: ended by SIGSEGV"], "SIGSEGV"),
         (Outcome.TIME_LIMIT, ["used more than 5 s of CPU time"], "ran out of time"),
