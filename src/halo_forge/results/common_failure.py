@@ -30,6 +30,7 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
 )
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"
 _EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteration)(?::.*)?)$", re.MULTILINE)
+_ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
@@ -109,9 +110,9 @@ def _more(key: str, own_limit: float | None) -> str:
 def _first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
-    reasons = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
-    exception = _EXCEPTION.search(detail)
-    return (exception[1] if exception else next(reasons, "")).strip()[:_MAX_REASON_CHARS]
+    lines = [line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line)]
+    reasons = _EXCEPTION.findall(detail) or lines or _ERROR_WITH_LIST.findall(detail)
+    return reasons[0].strip()[:_MAX_REASON_CHARS] if reasons else ""
 
 
 def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:

@@ -75,6 +75,7 @@ RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.
         ),
         (COMPILE, ["error[E0425]: cannot find function `{entry}_of` in this scope"], "cannot find function"),
         (RUNTIME, ["NotImplementedError:"], "NotImplementedError"),
+        (COMPILE, ['main.go:2:8: cannot find package "a/b" in any of:\n\t/go/src/a/b (from $GOROOT)'], "find package"),
         (RUNTIME, ["ended by SIGSEGV", "case 1 of 2: ended by SIGSEGV"], "SIGSEGV"),
         (Outcome.TIME_LIMIT, ["used more than 5 s of CPU time"], "ran out of time"),
         (WRONG, ["assert {entry}({line})\nNameError: name '{entry}' is not defined"], "NameError: name 'task_"),
