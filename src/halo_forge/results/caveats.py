@@ -88,7 +88,7 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     run = _JudgedRun(result, (), symptoms, is_later_try=True)
     for check in (_tries_without_verdict, _mixed_revisions, _full_feedback, _conversation_too_long):
         yield from check(run)
-    for check in (_other_model, _filtered, _refused, _cut_off):
+    for check in (_other_model, _filtered, _refused, _only_reasoning, _cut_off):
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
@@ -312,11 +312,13 @@ def _filtered(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
-    if samples := run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context:
-        subject = pluralise(samples, "sample")
+    affected = run.symptoms.only_reasoning
+    first_tries = run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context
+    if samples := affected.samples if run.is_later_try else first_tries:
+        subject = run.share(affected) if run.is_later_try else pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        advice = _more_tokens_advice(run, run.symptoms.only_reasoning, is_for_thinking=True)
-        yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
+        advice = _more_tokens_advice(run, affected, is_for_thinking=True)
+        yield Caveat("only_reasoning", what, advice, len(affected.problems) or None, samples)
 
 
 def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
@@ -555,7 +557,7 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
-    if is_for_thinking and not run.result.tokens.truncated:
+    if is_for_thinking and not run.is_later_try and not run.result.tokens.truncated:  # it counts only first tries
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return "allow more with --think-budget"

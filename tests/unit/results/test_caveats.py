@@ -462,6 +462,16 @@ def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     assert "own max_tokens" in caveat.advice
 
 
+def test_a_later_try_that_is_cut_off_while_thinking_has_a_caveat() -> None:
+    problem = PROBLEMS[0]
+    problems, first = ProblemSet("p", "here", (problem,)), judged(problem, 0, Outcome.WRONG_ANSWER)
+    cut = judged(problem, 0, Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.LENGTH)
+    found = summarize(problems, [first], (1,), {**RUN, "tries": 2, "sampling": {"temperature": 0}}, 1)
+    (caveat,) = with_tries(found, problems.problems, [(1, first), (2, cut)], None).caveats
+    assert (caveat.kind, caveat.samples, caveat.advice) == ("only_reasoning_later", 1, "allow more with --think-budget")
+    assert "1 of 1 later try had only reasoning" in caveat.what
+
+
 def test_no_budget_is_advised_for_completion_prompts_which_refuse_it() -> None:
     samples = all_right(outcome=Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.LENGTH)
     assert result(samples).caveats[0].advice == "allow more with --think-budget"
