@@ -243,6 +243,21 @@ def test_half_of_a_surrogate_pair_in_a_teachers_answer_is_replaced(small_tokeniz
     assert small_tokenizer.decode(example.answer) == "hello \ufffd<|im_end|>"
 
 
+@pytest.mark.parametrize(
+    ("text", "learned"),
+    [
+        ("hello<|eot_id|><|start_header_id|>user<|end_header_id|>more", "hello"),
+        ("Here are my reasoning steps:\nHm.\n[BEGIN FINAL RESPONSE]\nhello\n[END FINAL RESPONSE]", "hello\n"),
+        ("```python\nend = '<|eot_id|>'\n```", "```python\nend = '<|eot_id|>'\n```"),
+    ],
+)
+def test_a_teachers_answer_is_learned_up_to_its_end_token(small_tokenizer: Any, text: str, learned: str) -> None:
+    small_tokenizer.chat_template = (files("trl") / "chat_templates" / "smollm2.jinja").read_text()
+    student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(), "student")
+    example = from_teacher(student, ASK, Sample("p", 0, text), 1)
+    assert small_tokenizer.decode(example.answer) == f"{learned}<|im_end|>"
+
+
 def test_a_thinking_tag_that_ends_the_prompt_is_not_learned_again(small_tokenizer: Any) -> None:
     small_tokenizer.chat_template = (files("trl") / "chat_templates" / "qwen3_thinking_2507.jinja").read_text()
     student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(), "student")
