@@ -92,6 +92,14 @@ def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: Comman
     assert repair["completion"] == [{"role": "assistant", "content": NEGATED}]
 
 
+def test_a_repair_that_only_breaks_lines_is_no_duplicate_of_its_failed_try(ran: CommandLine) -> None:
+    broken, fixed = "```bash\nif true; then cat fi\n```", "```bash\nif true; then cat\nfi\n```"
+    ran.write("bash.jsonl", ECHO | {"language": "bash"})
+    ran.write("repair.jsonl", {"problem_id": "echo", "text": broken}, {"problem_id": "echo", "text": fixed, "try": 2})
+    ran(*RUN[:3], "scripted:repair.jsonl", "-p", "bash.jsonl", "-n", "1", "--tries", "2", "-o", "repair.json")
+    assert exported(ran, "lines.jsonl", "repair.json", "--format", "kto")["kept"] == {"accepted after feedback": 1}
+
+
 def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
     (ran.directory / "ids.txt").write_text("ADD \nof another result\n")
     assert exported(ran, "only.jsonl", "run.json", "--only", "ids.txt")["kept"] == {"accepted": 2}

@@ -39,11 +39,14 @@ from halo_forge.version import PROMPT_REVISION
 _SCHEMA = """
 PRAGMA journal_mode = OFF;
 PRAGMA synchronous = OFF;
-CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, rank BLOB, usable INTEGER, data BLOB);
-CREATE INDEX in_order ON samples (problem, try, rank);
+CREATE TABLE samples (problem TEXT, result INT, sample TEXT, try INT, rank BLOB, usable INT, failed INT, data BLOB);
+CREATE INDEX in_order ON samples (problem, failed, try, rank);
 CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
-_SAMPLES_SQL = "SELECT result, sample, try, data FROM samples WHERE problem = ? AND usable ORDER BY try, rank"
+# Accepted samples come first, so that none is dropped as the duplicate of a failed one.
+_SAMPLES_SQL = (
+    "SELECT result, sample, try, rank, data FROM samples WHERE problem = ? AND usable ORDER BY failed, try, rank"
+)
 _TRIES_SQL = "SELECT try, data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try <= ? ORDER BY try"
 
 
@@ -90,7 +93,7 @@ class SampleIndex:
         prompting = SamplingSettings(system_prompt=system_prompt, prompt_revision=revision, prompt_style=style)
         self._prompting.append(prompting)
         rows = self._rows(source, len(self._prompting) - 1, allowed_hashes, cancel)
-        self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+        self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?, ?, ?)", rows)
 
     def _rows(
         self, source: ResultSource, number: int, allowed_hashes: Container[str], cancel: threading.Event
@@ -135,7 +138,8 @@ class SampleIndex:
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._spec.seed)
             data = pickle.dumps(replace(judged, sample=sample))
-            yield problem.hash, number, str(sample.index), attempt, rank, reason is None, data
+            has_failed = not judged.verdict.passed
+            yield problem.hash, number, str(sample.index), attempt, rank, reason is None, has_failed, data
 
         # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced or partly copied file.
         for name in problems:
@@ -159,17 +163,17 @@ class SampleIndex:
     def select(self, problem: Problem) -> list[SelectedSample]:
         """At most ``--per-problem`` accepted answers to a problem, and as many failed ones. First tries come first."""
         duplicates = DuplicateFilter(self._spec.per_problem)
-        kept = []
-        for result, index, attempt, data in self._database.execute(_SAMPLES_SQL, [problem.hash]):
+        kept = {}
+        for result, index, attempt, rank, data in self._database.execute(_SAMPLES_SQL, [problem.hash]):
             judged: JudgedSample = pickle.loads(data)
             sample, passed = judged.sample, judged.verdict.passed
             prompted_problem = problem.in_try(self._history(problem, result, index, attempt))
             reason = duplicates.drops(problem.id, _program_digest(prompted_problem, sample), group=passed)
             if reason is None:
-                kept.append(SelectedSample(prompted_problem, sample, passed, self._prompting[result]))
+                kept[attempt, rank] = SelectedSample(prompted_problem, sample, passed, self._prompting[result])
             else:
                 self._dropped[str(reason)] += 1
-        return kept
+        return [kept[place] for place in sorted(kept)]
 
     def _history(self, problem: Problem, result: int, index: str, attempt: int) -> tuple[Turn, ...]:
         """A sample's tries before the one with the number `attempt`."""
