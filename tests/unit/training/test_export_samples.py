@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.errors import StoreError
 from halo_forge.models.base import SamplingSettings
+from halo_forge.problems import load_problems
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
@@ -81,6 +82,12 @@ def test_a_base_models_answer_to_prose_gets_a_code_block() -> None:
     assert written(problem, f"{code}<|endoftext|>", SampleForm.SOLUTION) == f"```python\n{code}```"
     for answer in (f"```python\n{code}```", f"Here is the function that you need:\n\n{code}"):
         assert written(problem, answer, SampleForm.SOLUTION) == answer
+
+
+def test_the_edits_of_a_project_end_where_the_judge_stopped_reading() -> None:
+    problem = load_problems(str(Path(__file__).parents[3] / "examples/project/problems.jsonl")).problems[0]
+    edits = str(problem.solution)
+    assert written(problem, f"{edits}<|im_end|>\n<|im_start|>user\nmore", SampleForm.SOLUTION) == edits
 
 
 @pytest.mark.parametrize("margins", [(4, 4), (0, 4), (3, 4), (0, 0), (2, 2), (0, 2)])

@@ -115,10 +115,10 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
         text = code_block(_completed_program(problem, text), problem.language.value)
     elif sample.form is SampleForm.PROGRAM:
         text = code_block(text, problem.language.value)
-    elif not problem.is_tree and problem.custom is None:  # a problem's own command may read the answer as it is
+    elif problem.custom is None:  # a problem's own command may read the answer as it is
         text = without_special_tokens(text, problem.language)
         is_from_chat = answer.prompting.prompt_style is PromptStyle.CHAT  # its prompt may have asked for bare code
-        if not is_from_chat and _is_bare_program(problem, text):
+        if not is_from_chat and not problem.is_tree and _is_bare_program(problem, text):
             text = code_block(text, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
 
