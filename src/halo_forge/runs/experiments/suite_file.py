@@ -22,7 +22,8 @@ from halo_forge.models.built_in import MODELS
 from halo_forge.models.directories import model_directory
 from halo_forge.problems import problem_set_names
 from halo_forge.problems.benchmarks import BENCHMARKS
-from halo_forge.runs.fields import SCRIPTED, expand_user_path
+from halo_forge.results.unfinished import files_of_run
+from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec, ScoreSettings
 from halo_forge.solvers.program.definition import shipped_programs
@@ -108,10 +109,19 @@ class Suite:
         selected = {"model": model, "prompts": benchmark}  # an option that selects an entry does not override it
         overrides = {key: value for key, value in command_line.items() if not selected.get(key)}
         if model is not None and benchmark is not None:
-            return _merge(self.cell(model, benchmark), overrides)
+            cell = self.cell(model, benchmark)
+            if "shard" in overrides:
+                cell["output"] = _shard_output(cell["output"], Shard.parse(overrides["shard"]))
+            return _merge(cell, overrides)
         left_out = _SUITE_KEYS if self.models or self.benchmarks else ()
         shared = {name: value for name, value in self.shared.items() if name not in left_out}
         return _merge(shared, self.benchmarks.get(benchmark or "", {}), self.models.get(model or "", {}), overrides)
+
+
+def _shard_output(whole: Path, shard: Shard) -> Path:
+    """The result file of one shard of a cell. If only the cell's own run exists, that is resumed."""
+    own = whole.with_stem(f"{whole.stem}-{shard.number}-of-{shard.parts}")
+    return whole if files_of_run(whole) and not files_of_run(own) else own
 
 
 def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_line: Mapping[str, Any]) -> str | None:

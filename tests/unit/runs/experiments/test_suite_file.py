@@ -67,6 +67,19 @@ def test_a_date_needs_no_quotes() -> None:
     assert suite(f"since = 2025-01-31\n{BOTH}").specs()["a", "demo"].since == "2025-01-31"
 
 
+def test_each_shard_of_a_cell_has_its_own_result_unless_the_cell_has_a_run() -> None:
+    read = suite(f'output = "out"\n{BOTH}')
+
+    def outputs() -> list[str]:
+        return [str(read.one_run({"model": "a", "shard": shard})["output"]) for shard in ("1/2", "2/2")]
+
+    assert outputs() == ["out/demo/a-1-of-2.json", "out/demo/a-2-of-2.json"]
+    Path("out/demo").mkdir(parents=True)
+    for name in ("a", "a-2-of-2"):
+        Path(f"out/demo/{name}.run.json").write_text('{"problems": {}}')
+    assert outputs() == ["out/demo/a.json", "out/demo/a-2-of-2.json"]
+
+
 def test_one_run_of_a_suite() -> None:
     read = suite(f'seed = 3\noutput = "out"\n{BOTH}')
     for named in ("b", "b.gguf"):
