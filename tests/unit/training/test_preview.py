@@ -19,7 +19,8 @@ from halo_forge.training import plan as plans
 from halo_forge.training.job import Speeds
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preview
+from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preflight, preview
+from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.trial import Trial
 from halo_forge.types import SampleKeys
@@ -55,6 +56,22 @@ def test_a_dry_run_does_not_count_the_steps_of_a_trained_cycle(tmp_path: Path) -
     setup.paths.cycle(1).root.mkdir()
     setup.paths.cycle(1).figures.touch()
     assert dry_run_preview(setup).runs
+
+
+@pytest.mark.parametrize(("exporter", "left", "trials"), [("f16", 1, 1), ("f16", 0, 0), (None, 1, 0)])
+def test_a_resumed_run_tries_its_export_before_the_remaining_cycles(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exporter: Any, left: int, trials: int
+) -> None:
+    setup = replace(set_up(tmp_path), exporter=exporter)
+    setup.paths.cycle(1).root.mkdir()
+    setup.paths.cycle(1).figures.touch()
+    tried: list[object] = []
+    trainer: Any = None
+    monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(left, 1))
+    monkeypatch.setattr("halo_forge.training.raft.preview._training_notes", lambda *_: ())
+    monkeypatch.setattr("halo_forge.training.raft.preview.try_training", lambda *given: tried.append(given[3]))
+    preflight(setup, preview(setup), trainer, ignore)
+    assert tried == [exporter] * trials
 
 
 def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -232,7 +232,11 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
     """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
     plan, paths, parts = setup.plan, setup.paths, setup.parts
     if not setup.spec.fresh and paths.cycle(1).figures.exists():  # the model has been sampled and trained already
-        return _training_notes(plan, parts, setup.checked_disk())
+        disk = setup.checked_disk()
+        if setup.exporter is not None and disk.trainings:  # --export may have been added since
+            listener(Note("trying a step of training, and its export"))
+            try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
+        return _training_notes(plan, parts, disk)
 
     assert trainer.load_tokenizer is not None
     with waiting(listener, "checking the model"):
