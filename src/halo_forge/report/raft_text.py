@@ -40,6 +40,7 @@ from halo_forge.results.raft_run import (
     RaftRun,
     TeacherCost,
     read_run,
+    shown_reasons,
 )
 from halo_forge.types import JSONObject
 
@@ -328,9 +329,9 @@ def largest_k(run: RaftRun) -> int:
 def dropped_table(run: RaftRun) -> list[dict[str, str]]:
     """How many samples each training kept or dropped: a row for each reason, a column for each training."""
     order = [str(reason) for reason in Dropped]
-    occurring = {reason for row in run.trainings for reason in row.dropped}
+    counts = {row.name: {**shown_reasons(row.dropped, row.cycle), "kept": row.kept} for row in run.trainings}
+    occurring = {reason for count in counts.values() for reason in count} - {"kept"}
     reasons = sorted(occurring, key=lambda reason: (order.index(reason) if reason in order else len(order), reason))
-    counts = {row.name: {**row.dropped, "kept": row.kept} for row in run.trainings}
     return [
         {"samples": reason, **{name: str(count.get(reason, 0)) for name, count in counts.items()}}
         for reason in ("kept", *reasons)

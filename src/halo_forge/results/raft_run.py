@@ -44,6 +44,12 @@ class Dropped(StrEnum):
     OVER_CAP = "more than enough of its problem"
 
 
+def shown_reasons(dropped: Mapping[str, int], cycle: int) -> dict[str, int]:
+    """The counts by reason, for people. The sham (cycle 0) stores `OVER_CAP`, but has no cap for a problem."""
+    renamed: dict[str, str] = {} if cycle else {Dropped.OVER_CAP: "more than the sham needs"}
+    return {renamed.get(reason, reason): count for reason, count in dropped.items()}
+
+
 @dataclass(frozen=True, slots=True)
 class SampleFigures:
     """Metrics for the samples of a training cycle or of a test.

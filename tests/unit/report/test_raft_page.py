@@ -19,7 +19,7 @@ from halo_forge.cli.handlers.report import find_summary, report_raft
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.report.html import raft_to_html
 from halo_forge.report.html.charts import rates_chart
-from halo_forge.report.raft_text import render
+from halo_forge.report.raft_text import dropped_table, render
 from halo_forge.results.raft_run import UNLIKE, read_run
 from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import Estimate, JSONObject
@@ -42,6 +42,12 @@ def shown(data: JSONObject) -> str:
 def words_of(page: str) -> str:
     """The text of a page."""
     return html.unescape(re.sub(r"<[^>]+>", " ", page.partition("<body>")[2]))
+
+
+def test_the_sham_has_no_cap_for_a_problem() -> None:
+    of_sham = {row["samples"]: row["sham"] for row in dropped_table(read_run(with_sham(summary())))}
+    assert of_sham.get("more than enough of its problem", "0") == "0"
+    assert of_sham["more than the sham needs"] == "325"
 
 
 def test_it_says_what_the_summary_says() -> None:

@@ -22,7 +22,7 @@ from halo_forge.errors import TemplateRefused, TrainingError
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
-from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
+from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped, shown_reasons
 from halo_forge.runs.inputs import id_file
 from halo_forge.store import RunFiles, files
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
@@ -278,7 +278,7 @@ class Cycles:
 
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         selection = json.loads(cycle_paths.selection.read_bytes())
-        self.trainer.progress.kept(selection)
+        self.trainer.progress.kept(selection | {"dropped": shown_reasons(selection["dropped"], number)})
         learned = [Fingerprint.of(self.problems[name]) for name in selection["per_problem"]]
         previous_model = None if number == _SHAM_CYCLE else self.parent(number)
         seconds = self.trainer.train(base, cycle_paths, settings, previous_model=previous_model, learned=learned)
