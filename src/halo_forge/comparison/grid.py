@@ -8,9 +8,11 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 
 from halo_forge._util.files import stem
-from halo_forge.errors import quote_path
+from halo_forge.errors import UserError, quote_path
+from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 
 Cells = dict[tuple[str, str], Result]
@@ -83,12 +85,20 @@ def _folder(result: Result) -> str:
     return os.path.basename(os.path.dirname(os.path.abspath(result.path)))
 
 
+def _result_of_run(result: Result) -> Result:
+    """For ``x.samples.jsonl``, whose lines name no model and no set, the result beside it; otherwise `result`."""
+    if result.path.endswith(".samples.jsonl"):
+        with suppress(UserError, IndexError):
+            return load_results([result.path.removesuffix(".samples.jsonl") + ".json"]).results[0]
+    return result
+
+
 def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) -> list[str]:
     """A distinct column name for each group of results: the name of its problem set.
 
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
     """
-    set_names = [_problem_set_name(group) or "" for group in groups]
+    set_names = [_problem_set_name([*group, _result_of_run(group[0])]) or "" for group in groups]
     # If a column's results are in several folders, those are named after the models.
     folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
     files = ["" if stem(group[0].path) in row_names else stem(group[0].path) for group in groups]
@@ -124,5 +134,6 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
-    candidates = filter(tells_results_apart, [models, *places, disambiguated])
+    of_runs = {result.path: quote_path(_result_of_run(result).model or stem(result.path)) for result in results}
+    candidates = filter(tells_results_apart, [models, *places, disambiguated, of_runs])
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)

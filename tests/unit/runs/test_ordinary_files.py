@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
+from halo_forge.comparison import Leaderboard
 from halo_forge.errors import ToolchainError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
@@ -196,6 +197,18 @@ def test_an_unreadable_row_has_no_language_for_the_verifier(monkeypatch: pytest.
     write_answers(**{word: ["```bash\necho ok\n```"] for word in "abcdef"})
     run(verifier="bash", samples=1)
     assert [line["outcome"] for line in read_lines("r.samples.jsonl")] == ["accepted"] * 6
+
+
+def test_the_samples_files_of_two_models_on_two_sets_are_two_rows() -> None:
+    write_answers(**{name: ["no code"] for name in "abxy"})
+    write_problems("ab")
+    write_problems("xy", "q.jsonl")
+    for model in ("one", "two"):
+        for name in "pq":
+            run(model_name=model, prompts=f"{name}.jsonl", samples=1, output=f"{model}-{name}.json")
+    board = hf.compare(*sorted(Path().glob("*.samples.jsonl")))
+    assert isinstance(board, Leaderboard)
+    assert (board.models, list(board.benchmarks)) == (("one", "two"), ["p", "q"])
 
 
 def test_a_set_of_also_test_gets_the_verifiers_language(monkeypatch: pytest.MonkeyPatch) -> None:
