@@ -146,7 +146,7 @@ def page_output(html: str | Path | None, name: str = "report", *, creates: Path 
     file_name = f"{name.strip('.') or 'report'}.html"  # the folders . and .. have no name
     will_be_folder = Path(os.path.realpath(creates)).is_relative_to(os.path.realpath(html))
     page = Path(html, file_name) if will_be_folder else file_or_in_folder(str(html), file_name)
-    check_writable(page.parent, f"--html {quote_path(str(html))}")
+    check_writable(page.parent, f"--html {quote_path(str(html))}", page.name)
     return Output(page, _IS_PAGE, "--html")
 
 
@@ -171,14 +171,17 @@ def write_file(path: Path, content: bytes) -> None:
     atomic_write(path, [content])
 
 
-def check_writable(folder: Path, what: str) -> None:
-    """Check that `folder` can be created and written to. `what` is the start of the error message."""
+def check_writable(folder: Path, what: str, file_name: str = "") -> None:
+    """Check that `folder` and its `file_name` can be written. `what` is the start of the error message."""
     existing = next(parent for parent in (folder, *folder.absolute().parents) if os.path.lexists(parent))
     if not existing.is_dir():
         kind = "file" if os.path.exists(existing) else "broken link"
         raise UserError(f"{what}: {existing} is a {kind}, not a folder; choose another place")
     if not os.access(existing, os.W_OK):
         raise UserError(f"{what}: {existing} cannot be written to; choose another place")
+    new_names = (folder / file_name).absolute().relative_to(existing.absolute()).parts
+    if any(len(os.fsencode(name)) > os.pathconf(existing, "PC_NAME_MAX") > 0 for name in new_names):
+        raise UserError(f"{what}: the name is too long for the file system; choose a shorter one")
 
 
 def sample_results_output(spec: RunSpec, result: Path) -> Output:
