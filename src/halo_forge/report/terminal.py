@@ -82,7 +82,9 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
         parts += [Text(), *lines]
     if len(result.by_category) > 1:
         parts += [Text(), _category_table(result)]
-    parts += [Text(), _outcome_table(result), Text(), *_usage_lines(result)]
+    if result.outcomes:  # the part that `decide` draws from a stored result has none
+        parts += [Text(), _outcome_table(result)]
+    parts += [Text(), *_usage_lines(result)]
     return Group(*parts)
 
 

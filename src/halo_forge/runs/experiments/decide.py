@@ -358,7 +358,8 @@ def _save_with_looks(result: Result, role: str, question: Question, planned: Seq
         "alpha": planned[number - 1].alpha,
     }
     result = result.model_copy(update={"run": result.run | {"looks": record}})
-    write_file(Path(result.path), encode_document(result.model_dump(mode="json")))
+    unknown = {"samples": {"compiled"}} if "part_of" in result.run else None  # only its passes were drawn
+    write_file(Path(result.path), encode_document(result.model_dump(mode="json", exclude=unknown)))
     return result
 
 

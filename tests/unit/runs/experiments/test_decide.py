@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from rich.console import Console
 
 from halo_forge.comparison import margin
 from halo_forge.comparison.checks import remarks
@@ -23,6 +24,7 @@ from halo_forge.errors import EngineError, TooFewProblems, UserError
 from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
+from halo_forge.report.terminal import render
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs import inputs
@@ -239,6 +241,10 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     assert (decision.planned, decision.finding) == ((Look(7, 1, 0.05),), Conclusion.BETTER)
     assert decision.candidate.setting("sampling", "prompt_revision") == 1
     assert (read_json("out/bad.json")["run"]["part_of"], Path("bad.json").read_bytes()) == ("bad.json", before)
+    assert "compiled" not in read_json("out/bad.json")["samples"]
+    console = Console(record=True)
+    console.print(render(load_results(["out/bad.json"]).results[0]))
+    assert "outcome" not in console.export_text()
 
     message = refusal(decided, "bad.json", SAME, time_limit=1, output="other")
     assert re.fullmatch(r"not comparable: .*limit.*; give the options of the result that exists", message)
