@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
@@ -26,6 +27,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.stages import is_decision
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.store import RunFiles
+from halo_forge.store.ownership import read_document
 
 ResultSource = Result | str | os.PathLike[str]
 """A result, its file, or a folder of results."""
@@ -46,7 +48,7 @@ class LoadedResults(NamedTuple):
 def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -> LoadedResults:
     """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
-    Settings of runs (any ``*.run.json``) and earlier comparisons are skipped, because a shell pattern such as
+    Settings of runs (``*.run.json``) and earlier comparisons are skipped, because a shell pattern such as
     ``results/*.json`` matches them too. In such a pattern, so are other JSON objects, such as a training's plan.
 
     Args:
@@ -94,7 +96,14 @@ def _baseline_first(results: list[Result]) -> list[Result]:
 
 def is_shell_pattern(sources: Sequence[ResultSource]) -> bool:
     """Whether a shell has expanded a pattern such as ``*.json``. Nobody would name a ``.run.json`` file by hand."""
-    return any(not isinstance(source, Result) and os.fspath(source).endswith(_RUN_JSON) for source in sources)
+    return any(not isinstance(source, Result) and _is_settings(os.fspath(source)) for source in sources)
+
+
+def _is_settings(path: str) -> bool:
+    """Whether a file has a run's settings. SWE-bench's grader calls its report ``MODEL.RUN_ID.json``."""
+    with suppress(OSError, ValueError):
+        return path.endswith(_RUN_JSON) and not swe_bench.is_report(read_document(Path(path)))
+    return True
 
 
 def is_unordered(sources: Sequence[ResultSource]) -> bool:
@@ -117,7 +126,7 @@ def _unfinished_error(result: Result) -> ResultFileError:
 
 def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
     """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
-    if path.endswith(_RUN_JSON) and os.path.isfile(path):  # a run's settings
+    if _is_settings(path) and os.path.isfile(path):
         if (run := files_of_run(path)) is not None and not run.result.exists():
             loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return

@@ -54,8 +54,9 @@ def test_a_prediction_that_the_grader_did_not_run_has_not_failed(
     tmp_path: Path, lists: dict[str, list[str]], total: int
 ) -> None:
     report = {"submitted_ids": ["a__b-1", "a__b-2"], "resolved_ids": ["a__b-1"], **lists}  # as with --instance_ids
-    (tmp_path / "run.json").write_text(json.dumps(report))
-    assert load_results([tmp_path / "run.json"]).results[0].total == total
+    for name in ("run.json", "model.run.json"):  # the second has the run id "run"
+        (tmp_path / name).write_text(json.dumps(report))
+        assert load_results([tmp_path / name]).results[0].total == total
 
 
 def test_a_leaderboard_entry_is_narrowed_to_a_report_of_the_grader(tmp_path: Path) -> None:
