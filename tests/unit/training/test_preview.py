@@ -140,6 +140,13 @@ def test_unfinished_samples_of_a_deleted_model_are_planned_again(
     assert [run.generated for run in runs if run.title.endswith("samples")] == [1, generated]
 
 
+def test_a_set_that_is_named_twice_is_tested_once() -> None:
+    spec = FullSpec(model="m", prompts="demo", train_prompts="demo-train")
+    others = dict.fromkeys(("p.jsonl", "./p.jsonl"), load_problems("demo"))
+    plan = execute._plan(spec, Path(), replace(execute._choose_problems(spec, ignore), others=others))
+    assert [test.prompts for test in plan.also_test] == ["p.jsonl"]
+
+
 def test_a_set_in_another_language_is_planned_without_the_system_prompt(tmp_path: Path) -> None:
     def prompt_tokens(**options: Any) -> int | None:
         setup, other = set_up(tmp_path, **options), plans.TestSet("other", "key", (), (), same_language=False)

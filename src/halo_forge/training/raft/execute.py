@@ -344,9 +344,11 @@ def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
     parts = problems.parts
     control = spec.control if isinstance(spec, FullSpec) else None
     solved_samples = samples_to_show_solved(spec.train_samples) if problems.revision == RULES_REVISION else 1
-    also_test = []
+    also_test: list[TestSet] = []
     for name, other in problems.others.items():
         key = safe_name(other.name, problems_hash(other.problems)[:8])
+        if any(test.key == key for test in also_test):  # such as p.jsonl and ./p.jsonl
+            continue
         ids, concepts = tuple(problem.id for problem in other.problems), tuple(map(concept, other.problems))
         has_own_temperatures = any(problem.sampling.temperature for problem in other.problems)
         also_test.append(TestSet(name, key, ids, concepts, _same_language(other, problems), has_own_temperatures))
