@@ -80,7 +80,7 @@ def run_suite(
     """
     specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
     page = declare_files(suite, specs)
-    titles = {cell: " on ".join(cell) for cell in specs}
+    titles = {cell: _title(*cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
@@ -113,6 +113,11 @@ def run_suite(
     if page is not None:
         write_comparison_page(page, table, listener)
     return SuiteResult(table, results, failures)
+
+
+def _title(model: str, benchmark: str) -> str:
+    """A cell's title, which is also its key in the check, and so has to be unambiguous."""
+    return f"{model} on {benchmark!r}" if "on" in benchmark.split() else f"{model} on {benchmark}"
 
 
 def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> dict[_Cell, RunSpec]:
@@ -158,7 +163,7 @@ def _check(
 ) -> CheckedRuns:
     model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
-    titled = {" on ".join(cell): spec for cell, spec in specs.items()}
+    titled = {_title(*cell): spec for cell, spec in specs.items()}
     with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
         return check_in_child(CheckRequest(titled, alpha, dry_run), listener, cancel)
 

@@ -347,6 +347,12 @@ def test_weights_outside_of_the_named_path_are_watched(model: str, weights: str)
     assert _file_states(spec(model=model)) != before
 
 
+def test_cells_whose_names_join_to_one_title_are_all_checked() -> None:
+    models = [{"name": name, "model": M} for name in ("a", "a on b")]
+    benchmarks = [{"name": name, "prompts": "p.jsonl"} for name in ("c", "b on c")]
+    assert len(plan_suite(suite(*models, benchmarks=benchmarks), ignore, threading.Event()).runs) == 4
+
+
 def test_one_run_and_one_sample_are_singular() -> None:
     write_answers("bad.jsonl", a=[NO_CODE])
     refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=SuiteFailed)
