@@ -8,8 +8,8 @@ import re
 from halo_forge.problems.code_prompts import parse_python
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
-# A suite is parsed only if a line starts with "assert (", or has a comparison and does not start with "assert".
-_MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?!assert\b).*(?:[=!]=|[<>]| i[sn] ))", re.MULTILINE)
+# A suite is parsed only if a line has "assert (", or has a comparison and does not start with "assert".
+_MAY_BE_VACUOUS = re.compile(r"assert[ \t]*\(|^[ \t]*+(?!assert\b).*(?:[=!]=|[<>]| i[sn] )", re.MULTILINE)
 
 
 def has_vacuous_test(tests: str) -> bool:
@@ -18,7 +18,8 @@ def has_vacuous_test(tests: str) -> bool:
         return False
     if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
         return False
-    checks = [node for node in tree.body if not isinstance(node, ast.Import | ast.ImportFrom)]
+    body = tree.body if ast.get_docstring(tree) is None else tree.body[1:]
+    checks = [node for node in body if not isinstance(node, ast.Import | ast.ImportFrom)]
     if checks and all(map(_prints_comparison, checks)):
         return True
 

@@ -193,6 +193,8 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("with pytest.raises(TypeError):\n    f(1) == 2", False),
         pytest.param("if a: pass\n" + "elif b: pass\n" * 600 + "else:\n    f(1) == 2", True, id="long elif"),
         ("assert (f(1) ==", False),
+        ("def check(c): assert (c(1), 2)", True),
+        ('"Tests of f."\nprint(f(1) == 2)', True),
     ],
 )
 def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
