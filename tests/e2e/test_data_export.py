@@ -112,6 +112,17 @@ def test_a_copy_without_its_later_tries_gets_a_warning(ran: CommandLine) -> None
     assert (done.status, "copy.tries" in done.err) == (0, False)  # nothing of the copy is exported
 
 
+def test_what_is_ignored_is_named(ran: CommandLine, tmp_path: Path) -> None:
+    (ids := tmp_path / "ids").write_text("add\nmissing\n")
+    done = ran("data", "export", "run.json", "--only", str(ids), "-o", str(tmp_path / "sft.jsonl"))
+    assert (done.status, "1 id of --only, such as 'missing'" in done.err) == (0, True)
+
+    command = ("data", "export", "composed:3", "--format", "grpo", "--overwrite", "-o", str(tmp_path / "grpo.jsonl"))
+    assert "has no effect" not in ran(*command).err
+    done = ran(*command, "--seed", "1", "--per-problem", "4")
+    assert (done.status, done.err.count("has no effect")) == (0, 2)
+
+
 def test_a_partly_copied_run_is_noticed(ran: CommandLine, tmp_path: Path) -> None:
     copy = CommandLine(shutil.copytree(ran.directory, tmp_path / "copy"))
     command = ("data", "export", "run.json", "-o", "rows.jsonl", "--overwrite")

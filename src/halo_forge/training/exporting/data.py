@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from halo_forge.errors import UserError, pluralise, stop_if_cancelled
+from halo_forge.errors import UserError, option_of, pluralise, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.results.result_file import starts_like_result
@@ -92,6 +92,8 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     name, only = str(spec.sources[0]), read_ids(spec.only)
     if starts_like_result(Path(name)):
         raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
+    for option in map(option_of, sorted(spec.model_fields_set & {"seed", "per_problem"})):
+        listener(Note(f"note: {option} has no effect, because --format {spec.format} exports no answers"))
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     for note in problem_set.notes:
         listener(Note(f"note: {note}"))

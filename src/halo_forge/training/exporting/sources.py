@@ -78,6 +78,9 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     if not sources:
         what = "a judged sample" if only is None else f"a judged problem of --only {spec.only}"
         raise UserError(f"found no result with {what}, so there is nothing to export")
+    if unknown := [name for name in only or () if not index.matches(name)]:
+        count = pluralise(len(unknown), "id")
+        listener(Note(f"note: no result has a judged sample for {count} of --only, such as {quote(unknown[0])}"))
     return sources
 
 
