@@ -12,7 +12,9 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.comparison import Leaderboard
-from halo_forge.errors import ToolchainError
+from halo_forge.data.from_repo.build import make_set
+from halo_forge.data.from_repo.spec import FromRepoSpec
+from halo_forge.errors import Cancelled, ToolchainError, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
 from halo_forge.problems.rows import read_row
@@ -23,7 +25,7 @@ from halo_forge.solvers.prompts import chat_messages, completion_text
 from halo_forge.training.raft.execute import _checked_problems, _choose_problems
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import Language, Problem
-from halo_forge.types.events import ignore
+from halo_forge.types.events import Note, ignore
 from halo_forge.types.plan import DryRun
 from support.running import read_json, read_lines, run, write_answers, write_lines, write_problems
 
@@ -209,6 +211,16 @@ def test_the_samples_files_of_two_models_on_two_sets_are_two_rows() -> None:
     board = hf.compare(*sorted(Path().glob("*.samples.jsonl")))
     assert isinstance(board, Leaderboard)
     assert (board.models, list(board.benchmarks)) == (("one", "two"), ["p", "q"])
+
+
+def test_a_stopped_set_from_a_repository_is_resumed_without_fresh(monkeypatch: pytest.MonkeyPatch) -> None:
+    (cancel := threading.Event()).set()
+    monkeypatch.setattr("halo_forge.data.from_repo.build._make_from_functions", lambda *_: stop_if_cancelled(cancel))
+    Path("repo").mkdir()
+    events: list[object] = []
+    with pytest.raises(Cancelled):
+        make_set(FromRepoSpec(repository="repo", output="set", fresh=True), events.append, cancel)
+    assert Note("stopped; run the same command, without --fresh, to resume") in events
 
 
 def test_a_set_of_also_test_gets_the_verifiers_language(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -24,6 +24,7 @@ from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.data.from_repo.survey import Survey, survey
 from halo_forge.errors import Cancelled, StoreError, UserError
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
+from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember, restorer
 from halo_forge.tasks.function.verifier import project_and_function
@@ -50,7 +51,7 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         function_set = None if wants_commits else _make_from_functions(request, listener, cancel)
         folder, untried = function_set or make_from_commits(request, listener, cancel)
     except Cancelled:
-        listener(Note("stopped; run the same command to resume"))
+        listener(Note(f"stopped; {HOW_TO_RESUME}"))
         raise
     finally:
         listener(Done())

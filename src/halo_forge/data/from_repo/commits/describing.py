@@ -16,6 +16,7 @@ from halo_forge.models.base import Engine, SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request, encodable
 from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
 from halo_forge.runs.inputs import download_model
+from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.types import Anomaly, FinishReason
 from halo_forge.types.events import Listener
 
@@ -89,7 +90,7 @@ class Describer:
         stop_if_cancelled(self._cancel)
         if replies[0].finish_reason in (FinishReason.ERROR, FinishReason.REFUSED):
             reason = replies[0].error or replies[0].refusal
-            raise ModelError(f"{self.name} gave no description of {name}: {reason}; run the same command to resume")
+            raise ModelError(f"{self.name} gave no description of {name}: {reason}; {HOW_TO_RESUME}")
         return replies[0]
 
 
