@@ -181,7 +181,7 @@ def check_writable(folder: Path, what: str, file_name: str = "") -> None:
         raise UserError(f"{what}: {existing} cannot be written to; choose another place")
     new_names = (folder / file_name).absolute().relative_to(existing.absolute()).parts
     if any(len(os.fsencode(name)) > os.pathconf(existing, "PC_NAME_MAX") > 0 for name in new_names):
-        raise UserError(f"{what}: the name is too long for the file system; choose a shorter one")
+        raise StoreError(f"{what}: File name too long; choose a shorter one")
 
 
 def sample_results_output(spec: RunSpec, result: Path) -> Output:

@@ -91,7 +91,7 @@ def test_a_page_replaces_only_our_own_page() -> None:
     Path("link").symlink_to("gone")
     assert "link is a broken link, not a folder" in refusal(outputs.page_output, "link/y.html")
     for too_long in ("é" * 126 + ".html", "new/" + "x" * 256 + "/y.html"):
-        assert "too long for the file system" in refusal(outputs.page_output, too_long)
+        assert "File name too long" in refusal(outputs.page_output, too_long)
     assert outputs.page_output("x" * 250 + ".html")
     assert refusal(outputs.page_output, "").startswith("an empty --html does not name a file")
 
