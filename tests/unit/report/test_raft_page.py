@@ -45,7 +45,7 @@ def words_of(page: str) -> str:
 
 
 def test_the_sham_has_no_cap_for_a_problem() -> None:
-    of_sham = {row["samples"]: row["sham"] for row in dropped_table(read_run(with_sham(summary())))}
+    of_sham = {row["samples"]: row["sham"] for row in dropped_table(read_run(summary()))}
     assert of_sham.get("more than enough of its problem", "0") == "0"
     assert of_sham["more than the sham needs"] == "325"
 
