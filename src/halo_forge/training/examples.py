@@ -110,7 +110,7 @@ def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) ->
 def split_thinking(sample: Sample) -> tuple[str, str]:
     """A sample's thinking without its tags (empty if it has none, or misspells them), and its judged answer."""
     text, answer, sent_apart = sample.text, strip_reasoning(sample.text), (sample.reasoning or "").strip()
-    if sample.form is not SampleForm.SOLUTION or answer == text:
+    if sample.form is not SampleForm.SOLUTION or (answer == text and not sent_apart):
         return sent_apart, text
 
     answer = (answer or "").lstrip("\n")

@@ -113,6 +113,11 @@ def test_a_leftover_tag_does_not_hide_the_thinking_that_a_server_sent_apart() ->
     assert split_thinking(Sample("p", 0, "</think>\n\na", reasoning="Hm.")) == ("Hm.", "a")
 
 
+def test_the_line_breaks_after_thinking_that_a_server_sent_apart_are_not_part_of_the_answer() -> None:
+    assert split_thinking(Sample("p", 0, "\n\na\n", reasoning="\nHm.\n")) == ("Hm.", "a\n")
+    assert split_thinking(Sample("p", 0, "\n\na")) == ("", "\n\na")
+
+
 def test_a_thought_is_not_joined_to_a_tag_that_ends_with_a_word() -> None:
     gemma = thinking.Marks("<|channel>thought", "<channel|>")
     assert with_thinking(gemma, "", "Let me see.", "a") == "<|channel>thought\nLet me see.<channel|>a"
