@@ -32,7 +32,7 @@ _MISSING_MODULE = re.compile(
 # How the linkers of C and C++, the compilers of Rust, Go and C#, and Java's launcher report a missing main function.
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
-    r"|Error: Main method not found"
+    r"|go: no main packages|Error: Main method not found"
 )
 _MAX_REASON_CHARS = 200
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id

@@ -407,6 +407,11 @@ def test_a_missing_package_explains_a_failure_before_a_fault_of_the_answer() -> 
     assert kinds(result([*all_right(), *failed], problems)) == [("missing_package", 10, 10)]
 
 
+def test_a_go_package_of_functions_has_no_main() -> None:
+    failed = judged(PROBLEMS[0], 0, Outcome.COMPILE_ERROR, "go: no main packages to build")  # "package solution"
+    assert kinds(result([failed])) == [("no_main", 1, 1)]
+
+
 def test_java_misses_its_main_only_when_it_starts() -> None:
     detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
     assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
