@@ -236,6 +236,16 @@ def test_a_teachers_thinking_is_learned_only_by_a_student_that_thinks(
     assert list(example.prompt) == student.encode(prompt_for(ASK, student.settings))
 
 
+@pytest.mark.parametrize(
+    "text", ["<|START_RESPONSE|>hello<|END_RESPONSE|>", "hello<|eot_id|>", "hello<|im_end|>\n<|im_start|>user\nMore!"]
+)
+def test_the_special_tokens_of_a_teacher_are_not_learned(small_tokenizer: Any, text: str) -> None:
+    small_tokenizer.chat_template = (files("trl") / "chat_templates" / "smollm2.jinja").read_text()
+    student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(), "student")
+    example = from_teacher(student, ASK, Sample("p", 0, text), 1)
+    assert small_tokenizer.decode(example.answer) == "hello<|im_end|>"
+
+
 def test_half_of_a_surrogate_pair_in_a_teachers_answer_is_replaced(small_tokenizer: Any) -> None:
     small_tokenizer.chat_template = (files("trl") / "chat_templates" / "smollm2.jinja").read_text()
     student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(), "student")

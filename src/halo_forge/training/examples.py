@@ -17,6 +17,7 @@ from pathlib import Path
 
 from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
+from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.messages import Prompt, encodable
@@ -94,10 +95,17 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     prompt = tokenizer.encode(request)
     form = reclassify_completion(problem, sample).form  # a teacher may answer a completion prompt as in a chat
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample), form=form))
+    if ignores_special_tokens(problem):
+        text = without_special_tokens(text, problem.language)
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
     answer = _encode_answer(tokenizer, request, text)
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
+
+
+def ignores_special_tokens(problem: Problem) -> bool:
+    """Whether the judge drops special tokens. A custom command or a SWE-bench instance reads the answer as it is."""
+    return problem.custom is None and (problem.project is not None or not problem.is_tree)
 
 
 def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
