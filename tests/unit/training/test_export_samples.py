@@ -16,6 +16,7 @@ from halo_forge.training.exporting.samples import SelectedSample, _program_diges
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import staging_folder, write_rows
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
+from halo_forge.types.project import Project, Tree
 
 
 @pytest.mark.parametrize(("finish", "reason"), [(FinishReason.CODE, None), (FinishReason.LENGTH, Dropped.CUT_OFF)])
@@ -56,6 +57,13 @@ def written(problem: Problem, text: str, form: SampleForm, style: PromptStyle = 
     answer = SelectedSample(problem, Sample("p", 0, text, form), True, SamplingSettings(prompt_style=style))
     (row,) = rows.kto([answer])
     return str(row.columns["completion"][0]["content"])
+
+
+def test_an_answer_to_a_project_ends_where_the_judge_ends_it() -> None:
+    problem = Problem("p", "Fix it.", Language.PYTHON, project=Project(Tree({}), editable=("a.py",), test="pytest"))
+    edit = "a.py\n```python\nx = 1\n```"
+    assert written(problem, f"{edit}<|im_end|>\n<|im_start|>user\nThanks!", SampleForm.SOLUTION) == edit
+    assert written(problem, "x = 1\n", SampleForm.SOLUTION) == "x = 1\n"
 
 
 def test_a_private_file_stays_private_when_it_is_overwritten(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.models.base import SamplingSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.episodes import episode_conversations
-from halo_forge.training.examples import split_thinking
+from halo_forge.training.examples import ignores_special_tokens, split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
@@ -115,10 +115,10 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
         text = code_block(_completed_program(problem, text), problem.language.value)
     elif sample.form is SampleForm.PROGRAM:
         text = code_block(text, problem.language.value)
-    elif not problem.is_tree and problem.custom is None:  # a problem's own command may read the answer as it is
+    elif ignores_special_tokens(problem):
         text = without_special_tokens(text, problem.language)
         is_from_chat = answer.prompting.prompt_style is PromptStyle.CHAT  # its prompt may have asked for bare code
-        if not is_from_chat and (program := _bare_program(problem, text)) is not None:
+        if not is_from_chat and not problem.is_tree and (program := _bare_program(problem, text)) is not None:
             text = code_block(program, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
 
