@@ -95,12 +95,17 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     prompt = tokenizer.encode(request)
     form = reclassify_completion(problem, sample).form  # a teacher may answer a completion prompt as in a chat
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample), form=form))
-    if problem.custom is None:  # a problem's own command may read the answer as it is
+    if ignores_special_tokens(problem):
         text = without_special_tokens(text, problem.language)
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
     answer = _encode_answer(tokenizer, request, text)
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
+
+
+def ignores_special_tokens(problem: Problem) -> bool:
+    """Whether the judge drops special tokens. A custom command or a SWE-bench instance reads the answer as it is."""
+    return problem.custom is None and (problem.project is not None or not problem.is_tree)
 
 
 def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
@@ -113,7 +118,7 @@ def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) ->
 def split_thinking(sample: Sample) -> tuple[str, str]:
     """A sample's thinking without its tags (empty if it has none, or misspells them), and its judged answer."""
     text, answer, sent_apart = sample.text, strip_reasoning(sample.text), (sample.reasoning or "").strip()
-    if sample.form is not SampleForm.SOLUTION or answer == text:
+    if sample.form is not SampleForm.SOLUTION or (answer == text and not sent_apart):
         return sent_apart, text
 
     answer = (answer or "").lstrip("\n")
