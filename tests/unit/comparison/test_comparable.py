@@ -165,6 +165,12 @@ def test_running_again_is_advised_only_if_that_can_add_all_problems(count: int, 
     assert found.endswith(f"(p2 is not in b.json{hint})")
 
 
+def test_a_shard_that_lacks_problems_is_to_be_merged() -> None:
+    shard = result("b", PAIRS[:2], RUN | {"problems": {"count": 2}, "shard": {"number": 1, "count": 2}})
+    (found,) = obstacles([result("a", PAIRS), shard])
+    assert found.endswith("(p2 is not in b.json, which is a shard; benchmark merge joins the shards of a run)")
+
+
 def test_problems_without_a_hash_go_by_name() -> None:
     bare = {name: count.model_copy(update={"hash": None}) for name, count in counts(PAIRS).items()}
     assert obstacles([result("a", PAIRS), changed(result("b", PAIRS), problems=bare)]) == []
