@@ -25,7 +25,8 @@ _PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and num
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
 _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
     r"\s|$|.*[:,]$|# "  # an indented or empty line, "Traceback (…):" or "# package"
-    r"|\S+:\d+($|:   |: warning:)"  # "main.js:1", "a.h:1:2:   required from …" or a compiler's warning
+    r"|\S+:\d+($|:   )"  # "main.js:1" or "a.h:1:2:   required from …"
+    r"|(\S+ )?(?i:warning|note|notice|deprecated):"  # a compiler, a linker or PHP continues after such a line
     r"|(exit status \d+|ended by SIGABRT)$|\d+ of \d+ tests? did not pass|.*: (failed|did not run)$"
 )
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"

@@ -188,6 +188,10 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ("ImportError: x\n\nDuring handling of it, another exception occurred:\n\n", "KeyError: 1", "OSError: no"),
         ("a.h:1:2:   required from here\na.h:3:4: ", "error: no match", "error: too few arguments"),
         ("a.c:1:2: warning: unused variable\na.c:3:4: ", "error: no match", "error: too few arguments"),
+        ("a.c:1:2: warning: implicit f\na.c:1:1: note: include it\na.c:3:4: ", "error: no match", "error: too few"),
+        ("Warning: Undefined variable $x in a.php on line 1\n", "Fatal error: Uncaught A", "Fatal error: Uncaught B"),
+        ("Deprecated: trim(): Passing null in a.php\n", "Fatal error: Uncaught A", "Fatal error: Uncaught B"),
+        ("a.c:(.text+0x9): warning: the `gets' function is dangerous\n", "undefined reference", "multiple definition"),
         ("exit status 1\n\n/tmp/main.js:{line}\n", "throw null", "throw undefined"),
     ],
 )
