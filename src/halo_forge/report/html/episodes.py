@@ -91,17 +91,16 @@ def _share(part: int, whole: int) -> str:
 
 def outline_fields(outline: EpisodeOutline) -> JSONObject:
     """An episode's row in the page's table. Unknown values are left out."""
-    fields = {
-        "ending": outline.ending,
-        "steps": outline.steps,
-        "tokensIn": outline.prompt_tokens,
-        "tokensOut": outline.n_tokens,
-        "seconds": None if outline.seconds is None else round(outline.seconds, 1),
-        "files": outline.files,
-        "facts": [fact for fact, is_true in outline.facts.items() if is_true] or None,
-        "lastCommand": outline.last_command if outline.ending is None else None,
-    }
-    return without_none(**fields)
+    return without_none(
+        ending=outline.ending,
+        steps=outline.steps,
+        tokensIn=outline.prompt_tokens,
+        tokensOut=outline.n_tokens,
+        seconds=None if outline.seconds is None else round(outline.seconds, 1),
+        files=outline.files,
+        facts=[fact for fact, is_true in outline.facts.items() if is_true] or None,
+        lastCommand=outline.last_command if outline.ending is None else None,
+    )
 
 
 def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject | None:

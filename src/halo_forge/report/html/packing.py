@@ -195,29 +195,28 @@ def _unjudged_answer(episode: UnjudgedEpisode) -> JSONObject:
 
 def _answer(answer: StoredAnswer) -> JSONObject:
     sample, verdict = answer.sample, answer.verdict
-    fields: JSONObject = {
-        "index": sample.index,
-        "letter": _OUTCOME_LETTERS[verdict.outcome],
-        "text": sample.text,
-        "reasoning": sample.reasoning,
-        "form": sample.form.value,
-        "finish": sample.finish_reason.value,
-        "tokens": sample.n_tokens,
-        "thinking": sample.think_tokens,
-        "seed": sample.seed,
-        "detail": detail_of(sample, verdict),
-        "changedNothing": changed_nothing(sample, verdict) or None,
-        "cpu": verdict.cpu_s,
-        "wall": verdict.wall_s,
-        "passed": verdict.tests_passed,
-        "total": verdict.tests_total,
-        "case": verdict.case,
-        "stdout": verdict.stdout,
-        "feedback": sample.feedback,
-        "episode": episode_fields(sample, answer.outline),
-        "later": [_answer(later) for later in answer.later] or None,
-    }
-    return without_none(**fields)
+    return without_none(
+        index=sample.index,
+        letter=_OUTCOME_LETTERS[verdict.outcome],
+        text=sample.text,
+        reasoning=sample.reasoning,
+        form=sample.form.value,
+        finish=sample.finish_reason.value,
+        tokens=sample.n_tokens,
+        thinking=sample.think_tokens,
+        seed=sample.seed,
+        detail=detail_of(sample, verdict),
+        changedNothing=changed_nothing(sample, verdict) or None,
+        cpu=verdict.cpu_s,
+        wall=verdict.wall_s,
+        passed=verdict.tests_passed,
+        total=verdict.tests_total,
+        case=verdict.case,
+        stdout=verdict.stdout,
+        feedback=sample.feedback,
+        episode=episode_fields(sample, answer.outline),
+        later=[_answer(later) for later in answer.later] or None,
+    )
 
 
 def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], max_bytes: int) -> Packed:
