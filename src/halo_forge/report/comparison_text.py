@@ -63,19 +63,16 @@ def headline(comparison: Comparison) -> str:
         return _pair_headline(comparison, best, others[0])
     if _score(best, comparison.k) == _score(others[-1], comparison.k):
         return f"The data cannot tell which is best: they all scored the same at {comparison.measure()}."
-    is_different = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
-    worse = [name for name, differs in is_different.items() if differs]
-    tied = [name for name, differs in is_different.items() if not differs]
+    pairs = {row.result.name: _pair_of(comparison, best, row) for row in others}
+    worse = [name for name, pair in pairs.items() if pair.distinguishable]
+    tied = [name for name, pair in pairs.items() if not pair.distinguishable]
     text = f"Best at {comparison.measure()}: {best.result.name} ({format_percent(best.pass_at_k[comparison.k])})."
     if not tied:
         return f"{text} Distinguishable from all the others."
-    closest = _pair_of(comparison, best, next(row for row in others if row.result.name in tied))
+    why = _why_undecided(pairs[tied[0]])  # the closest to the best
     if not worse:
-        return f"{text} Not distinguishable from any of the others, {_why_undecided(closest)}."
-    return (
-        f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}, "
-        f"{_why_undecided(closest)}."
-    )
+        return f"{text} Not distinguishable from any of the others, {why}."
+    return f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}, {why}."
 
 
 def sentence(pair: Pair, pair_count: int) -> str:
