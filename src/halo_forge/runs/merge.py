@@ -22,6 +22,7 @@ from halo_forge.results.hardware.session import encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
+from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.identity import combined_model, load_time, problem_hashes, run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
@@ -57,6 +58,9 @@ class _ShardResult:
     @classmethod
     def of(cls, result: Result) -> _ShardResult:
         path = quote_path(result.path)
+        if result.path.endswith(".samples.jsonl") and (run := files_of_run(result.path)) is not None:
+            own_result = quote_path(str(run.result))
+            raise ResultFileError(f"{path} has only the samples of a run; name its result, {own_result}")
         match result.setting("shard"):
             case {"number": int(number), "count": int(count), "hash": str(), "prompts": str()}:
                 pass

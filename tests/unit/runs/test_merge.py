@@ -201,6 +201,9 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     assert refusal(merged, "r.json") == (
         "r.json is not a shard of a run; merge joins results that were made with --shard I/N"
     )
+    assert refusal(merged, "parts/1.samples.jsonl", two) == (
+        "parts/1.samples.jsonl has only the samples of a run; name its result, parts/1.json"
+    )
     write_lines("others/r.json", [read_json("r.json")])
     assert refusal(merged, "others") == "there is no result of a run with --shard I/N"
     assert refusal(merged, one) == "of 2 parts, these are missing: 2; name the results of all"
