@@ -109,7 +109,9 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     except OSError as error:
         raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
     known_ids = [*problems, *(with_stored_ids(result).problems or ())]
-    if problem_id not in known_ids and not (first_tries or waiting or playing):
+    # If all of the result's problems are stored, any other samples are those of another command.
+    knows_all = result.unfinished is None and len(problems) == result.setting("problems", "count")
+    if problem_id not in known_ids and (knows_all or not (first_tries or waiting or playing)):
         raise _no_such_problem(result, problem_id, known_ids)
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try

@@ -91,6 +91,16 @@ def test_a_result_of_any_name_can_be_reported(result: Result, tmp_path: Path, na
         samples_of(renamed, "p")
 
 
+def test_a_problem_of_an_earlier_command_is_not_shown_as_one_of_the_result(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:  # as after the same command with --limit 1
+        store.write_problems([to_stored(Problem("p", "Do it.", Language.PYTHON))])
+        store.write_result({"pass_at_k": {}, "problems": {"p": COUNTS["p"]}, "run": {"problems": {"count": 1}}})
+    limited, from_lines = load_results([tmp_path / "x.json", tmp_path / "x.samples.jsonl"]).results
+    with pytest.raises(UserError, match="has no such problem"):
+        samples_of(limited, "q")
+    assert samples_of(from_lines, "q").judged
+
+
 def test_a_run_without_known_ids_is_not_said_to_list_them(result: Result, tmp_path: Path) -> None:
     (tmp_path / "x.problems.jsonl").unlink()
     with pytest.raises(UserError, match=r"has no such problem$"):
