@@ -19,6 +19,7 @@ from halo_forge.results.unfinished import Restart, RunWatch
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.lines import decode_generated, intact_lines
+from halo_forge.store.pending import read_pending
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample
 from halo_forge.types.episode import Ending, EpisodeProgress, Step
@@ -106,11 +107,14 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         first_tries = list(follower.read_new())
         waiting = [sample for key in sorted(follower.waiting) if (sample := follower.waiting_sample(key)) is not None]
         playing = {index: follower.steps((name, index)) for name, index in sorted(follower.playing)}
+        pending = None if result.unfinished is None else read_pending(files.pending)
     except OSError as error:
         raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
     known_ids = [*problems, *(with_stored_ids(result).problems or ())]
     # If all of the result's problems are stored, any other samples are those of another command.
     knows_all = result.unfinished is None and len(problems) == result.setting("problems", "count")
+    if pending is not None:  # the problems file may still be that of the earlier result
+        known_ids, knows_all = [facts.id for facts in pending.problems], True
     if problem_id not in known_ids and (knows_all or not (first_tries or waiting or playing)):
         raise _no_such_problem(result, problem_id, known_ids)
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)

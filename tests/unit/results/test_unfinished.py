@@ -12,12 +12,13 @@ from typing import Any
 import pytest
 
 from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
-from halo_forge.errors import ResultFileError
+from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results import load_results
+from halo_forge.results.inspecting import samples_of
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
 from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
@@ -137,6 +138,15 @@ def test_an_episode_is_playing_then_waiting_then_judged(store: RunStore) -> None
     judge(store, sample(0))
     watch.update()
     assert (watch.store.playing, watch.store.waiting, list(watch.store.judged)) == ({}, {}, [("p", 0)])
+
+
+def test_an_extended_run_shows_the_problems_of_its_present_command(store: RunStore) -> None:
+    store.write_problems([to_stored(replace(PROBLEMS["p"], id="earlier"))])  # it stays until the new result is written
+    judge(store, sample(0, "earlier"))
+    result = read_unfinished(store.files)
+    assert samples_of(result, "s").judged == []
+    with pytest.raises(UserError, match="has no such problem"):
+        samples_of(result, "earlier")
 
 
 def test_a_stopped_run_of_an_earlier_release_has_no_total(store: RunStore) -> None:
