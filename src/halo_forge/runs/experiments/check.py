@@ -103,6 +103,19 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(least_precise)), digests)
 
 
+def judging_identity_in_child(spec: RunSpec, cancel: threading.Event) -> JSONObject:
+    """Run `judging_identity` in a child process, because it opens a sandbox."""
+    picklable_spec = spec.model_copy(update={"model": str})  # see `check_in_child`
+    identity: JSONObject = call_in_child(f"{__name__}:judging_identity", picklable_spec, ignore, cancel)
+    return identity
+
+
+def judging_identity(spec: RunSpec, listener: Listener, cancel: threading.Event) -> JSONObject:
+    """What a run would record about its judge. No environment is built."""
+    with open_judging(choose_problems(spec).problems, spec, listener, cancel, dry_run=True) as judging:
+        return judging.identity()
+
+
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
     run = source.plan(judging.problems)
     is_complete = run.judged == run.samples and run.completion_tokens == 0

@@ -35,7 +35,7 @@ from halo_forge.results.revisions import describe_judges, has_other_revision, pr
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.dry_run import plan_without_engines
-from halo_forge.runs.experiments.check import CheckRequest, check_in_child
+from halo_forge.runs.experiments.check import CheckRequest, check_in_child, judging_identity_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
@@ -47,7 +47,7 @@ from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_r
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
-from halo_forge.types import Limits, Problem
+from halo_forge.types import Problem
 from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -140,6 +140,9 @@ def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_r
     with id_file(design.ids) as only:
         last_look: dict[str, Any] = {"only": only, "samples": last.samples}
         specs = {side.name: RunSpec(**side.spec.given() | last_look) for side in sampled}
+        for side in design.sides:
+            if isinstance(side, StoredResult):
+                _check_same_judge(side.whole, specs[sampled[0].name], cancel)
         if not dry_run:
             return plan_without_engines(specs, last.alpha, cancel)
         plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
@@ -178,7 +181,7 @@ def _prepare(
     sides: list[Contender] = []
     for entry, name, output in zip(entries, names, outputs, strict=True):
         if isinstance(entry, Result):
-            _check_stored_result(entry, spec.for_problems(problem_set.problems), problem_set.limits)
+            _check_stored_result(entry, spec.for_problems(problem_set.problems))
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
@@ -302,7 +305,7 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     return folder
 
 
-def _check_stored_result(result: Result, other: RunSpec, limits: Limits) -> None:
+def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
     if result.missing:  # they would bias the decision, as in `_check_complete`
         raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
@@ -315,9 +318,10 @@ def _check_stored_result(result: Result, other: RunSpec, limits: Limits) -> None
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
 
-    # Each look checks all settings, but these are known before any sample is paid for.
-    config = other.judge_config(limits if other.harness is None else other.harness.limits).record()
-    run = result.run | {name: config[name] for name in ("limits", "compile_flags")}
+
+def _check_same_judge(result: Result, other: RunSpec, cancel: threading.Event) -> None:
+    """Each look checks all settings, but those of the judge are known before any sample is paid for."""
+    run = result.run | {"packages": {}} | judging_identity_in_child(other, cancel)
     _check_comparable([result, result.model_copy(update={"run": run, "path": "this command"})])
 
 

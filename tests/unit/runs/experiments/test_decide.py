@@ -263,6 +263,23 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     assert not any("revision 1, like" in note for note in events.notes)
 
 
+@pytest.mark.parametrize(
+    ("recorded", "difference"),
+    [
+        ({"sandbox": {"tier": "none"}}, "sandbox: none in r.json, "),
+        ({"packages": {"numpy": "2.0"}}, "packages that differ: numpy in r.json, none in this command"),
+        ({"verifier": "gcc", "tools": {"g++": "13"}}, "verifier: gcc in r.json, auto in this command"),
+    ],
+)
+def test_a_baseline_of_another_judge_is_refused_before_sampling(recorded: dict[str, Any], difference: str) -> None:
+    run(model=BAD, samples=1)
+    stored_result = read_json("r.json")
+    write_lines("r.json", [stored_result | {"run": stored_result["run"] | recorded}])
+    for command in (planned, decided):
+        assert refusal(command, "r.json", SAME).startswith(f"not comparable: {difference}")
+    assert not Path("results").exists()
+
+
 def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
     lines = [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS]
     write_lines("bad.jsonl", lines)
