@@ -36,7 +36,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import read_document
-from halo_forge.types import Problem
+from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Event, Listener, Note, Progress
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
@@ -200,6 +200,9 @@ class StoredResult:
         counts = [(count.n, count.c) for count in problems.values()]
         groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, problems)))
         run = {key: value for key, value in self.whole.run.items() if key not in ("tries", "feedback")}  # not drawn
+        caveats = [caveat for caveat in caveats_of(self.whole) if not is_about_later_tries(caveat)]
+        if sum(n for n, _ in counts) < self.whole.samples.total:
+            caveats = list(map(self._about_whole, caveats))
         return Result(
             total=len(counts),
             solved=sum(passed > 0 for _, passed in counts),
@@ -209,10 +212,15 @@ class StoredResult:
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
-            run=run | {"samples": samples, "part_of": self.whole.path},
+            run=run | {"samples": samples, "part_of": run.get("part_of", self.whole.path)},
             path=str(self.output),
             name=self.name,
-        ).with_caveats(caveat for caveat in caveats_of(self.whole) if not is_about_later_tries(caveat))
+        ).with_caveats(caveats)
+
+    def _about_whole(self, caveat: Caveat) -> Caveat:
+        """A caveat for a part of the result. Which of the part's samples it concerns is not known."""
+        where = f"in the whole of {quote_path(self.whole.path or self.name)}, "
+        return Caveat(caveat.kind, where + caveat.what, caveat.advice) if caveat.samples or caveat.problems else caveat
 
     def _drawn_counts(self, problem_id: str, samples: int) -> ProblemCount:
         assert self.whole.problems is not None

@@ -290,6 +290,16 @@ def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
     assert (part.caveats, part.warnings) == (first_tries.caveats, first_tries.warnings) != ((), ())
 
 
+def test_the_caveats_of_a_part_say_that_they_count_the_whole_result() -> None:
+    write_lines("bad.jsonl", [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS])
+    run(model=BAD, samples=3)
+    for source, output in (("r.json", "out"), ("out/bad.json", "again")):
+        decision, _ = decided(source, GOOD, output=output, limit=8 if output == "out" else 7, max_samples=1)
+        (caveat,) = decision.baseline.caveats
+        assert caveat.what.startswith("in the whole of r.json, the server's content filter cut or withheld 24 of 24")
+        assert (caveat.problems, caveat.samples, decision.baseline.setting("part_of")) == (None, None, "r.json")
+
+
 def test_the_records_of_a_stored_baseline_are_those_of_its_own_file() -> None:
     run(model=BAD, samples=1)
     decision, _ = decided("r.json", GOOD, output="out")
