@@ -191,6 +191,7 @@ def _prepare(
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
+            _check_enough_verdicts(entry, problems)
         else:
             changes: dict[str, Any] = {"prompt_revision": revision, "output": output}
             if settings.model_name or callable(entry.model):
@@ -317,6 +318,15 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     tokens = result.setting("sampling", "max_tokens")
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
+
+
+def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
+    """Apply the limit of `_check_complete` to a stored result, whose parts have only samples with a verdict."""
+    expected = len(problems) * (result.setting("samples") or 0)  # not known for a file of samples
+    judged = sum(n for n, _ in sample_counts(result, [without_home(problem.id) for problem in problems]))
+    if result.unscored and judged < _MIN_JUDGED_SHARE * expected:
+        reason = f"{expected - judged} of {expected} samples of {quote_path(result.path)} have no verdict"
+        raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")
 
 
 def _check_same_judge(result: Result, other: RunSpec, cancel: threading.Event) -> None:

@@ -211,6 +211,17 @@ def test_a_stored_baseline_with_missing_samples_prevents_a_decision() -> None:
     )
 
 
+def test_a_stored_baseline_with_many_unjudged_samples_prevents_a_decision() -> None:
+    write_lines("p.jsonl", [problem(name, **UNJUDGEABLE if name in "ab" else {}) for name in IDS])
+    write_answers("bad.jsonl", **{name: [NO_CODE, RIGHT if name in "ab" else NO_CODE] for name in IDS})
+    run(model=BAD, samples=2)
+    assert refusal(planned, "r.json", SAME, kind=EngineError) == (
+        "no decision: 2 of 16 samples of r.json have no verdict; fix the cause, and resume its run"
+    )
+    Path("ids.txt").write_text("\n".join(IDS[1:]))
+    assert planned("r.json", SAME, only="ids.txt").runs[0].problems == 7  # 1 of 14 is few enough
+
+
 @pytest.mark.skipif(shutil.which("x86_64-w64-mingw32-g++") is None, reason="not installed: x86_64-w64-mingw32-g++")
 def test_a_stored_baseline_may_only_have_been_compiled() -> None:
     write_problems(IDS, language="cpp")
