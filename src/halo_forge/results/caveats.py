@@ -453,7 +453,8 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
         doubt = "" if _is_real_package(name, run.problems) else "unless the model invented it, "
         yield Caveat("missing_package", what, doubt + advice, problems, modules[name])
     for name, unjudged in by_frequency(run.symptoms.missing_for_tests)[:_MAX_LISTED]:
-        what = f"{pluralise(len(unjudged.problems), 'problem')} could not be judged because {name} is not installed"
+        subject = f"{pluralise(unjudged.samples, 'sample')} of {pluralise(len(unjudged.problems), 'problem')}"
+        what = f"{subject} could not be judged because {name} is not installed"
         yield _on_samples("missing_package", unjudged, what, advice)
 
 

@@ -419,6 +419,13 @@ def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(modul
     assert (("missing_package", 1, 1) in kinds(found)) is is_missing
 
 
+def test_a_problem_that_is_in_the_rates_is_not_said_to_be_unjudged() -> None:
+    detail = "the tests can't be used: ModuleNotFoundError: No module named 'numpy'"
+    found = result([judged(PROBLEMS[0], 0, Outcome.JUDGE_ERROR, detail), judged(PROBLEMS[0], 1, Outcome.NO_CODE)])
+    (what,) = (caveat.what for caveat in found.caveats if caveat.kind == "missing_package")
+    assert (found.total, what) == (1, "1 sample of 1 problem could not be judged because numpy is not installed")
+
+
 def test_chat_answers_under_the_key_completion_do_not_hide_a_common_failure() -> None:
     found = result(all_right(outcome=Outcome.TIME_LIMIT, form=SampleForm.COMPLETION))
     assert [kind for kind, _, _ in kinds(found)] == ["chat_as_completion", "common_failure"]
