@@ -285,6 +285,8 @@ def test_the_later_tries_so_far_have_their_caveats(store: RunStore) -> None:
     assert [caveat.kind for caveat in result.caveats] == ["unfinished", "full_feedback"]
     assert (result.pass_after_tries[2], result.rates["pass_after_2"].low) == (1.0, None)
     assert list(gain_lines(result)) == [], "the run has --samples 2 already"
+    (line,) = gain_lines(result.model_copy(update={"unfinished": None}))
+    assert line.endswith("that needs 2 judged samples of each problem.")
 
 
 def test_a_run_that_may_have_all_its_tries_is_not_said_to_lack_some(store: RunStore) -> None:
