@@ -213,6 +213,17 @@ def test_a_stored_baseline_with_missing_samples_prevents_a_decision() -> None:
     )
 
 
+def test_a_stored_baseline_with_many_unjudged_samples_prevents_a_decision() -> None:
+    write_lines("p.jsonl", [problem(name, **UNJUDGEABLE if name in "ab" else {}) for name in IDS])
+    write_answers("bad.jsonl", **{name: [NO_CODE, RIGHT if name in "ab" else NO_CODE] for name in IDS})
+    run(model=BAD, samples=2)
+    assert refusal(planned, "r.json", SAME, kind=EngineError) == (
+        "no decision: 2 of 16 samples of r.json have no verdict; fix the cause, and resume its run"
+    )
+    Path("ids.txt").write_text("\n".join(IDS[1:]))
+    assert planned("r.json", SAME, only="ids.txt").runs[0].problems == 7  # 1 of 14 is few enough
+
+
 @pytest.mark.skipif(shutil.which("x86_64-w64-mingw32-g++") is None, reason="not installed: x86_64-w64-mingw32-g++")
 def test_a_stored_baseline_may_only_have_been_compiled() -> None:
     write_problems(IDS, language="cpp")
@@ -269,6 +280,23 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     assert not any("revision 1, like" in note for note in events.notes)
 
 
+@pytest.mark.parametrize(
+    ("recorded", "difference"),
+    [
+        ({"sandbox": {"tier": "none"}}, "sandbox: none in r.json, "),
+        ({"packages": {"numpy": "2.0"}}, "packages that differ: numpy in r.json, none in this command"),
+        ({"verifier": "gcc", "tools": {"g++": "13"}}, "verifier: gcc in r.json, auto in this command"),
+    ],
+)
+def test_a_baseline_of_another_judge_is_refused_before_sampling(recorded: dict[str, Any], difference: str) -> None:
+    run(model=BAD, samples=1)
+    stored_result = read_json("r.json")
+    write_lines("r.json", [stored_result | {"run": stored_result["run"] | recorded}])
+    for command in (planned, decided):
+        assert refusal(command, "r.json", SAME).startswith(f"not comparable: {difference}")
+    assert not Path("results").exists()
+
+
 def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
     lines = [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS]
     write_lines("bad.jsonl", lines)
@@ -277,6 +305,16 @@ def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
     part = StoredResult("bad", whole, Path("part.json"), seed=0).result(IDS, 1)
     first_tries, _ = run(model=BAD, samples=1)
     assert (part.caveats, part.warnings) == (first_tries.caveats, first_tries.warnings) != ((), ())
+
+
+def test_the_caveats_of_a_part_say_that_they_count_the_whole_result() -> None:
+    write_lines("bad.jsonl", [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS])
+    run(model=BAD, samples=3)
+    for source, output in (("r.json", "out"), ("out/bad.json", "again")):
+        decision, _ = decided(source, GOOD, output=output, limit=8 if output == "out" else 7, max_samples=1)
+        (caveat,) = decision.baseline.caveats
+        assert caveat.what.startswith("in the whole of r.json, the server's content filter cut or withheld 24 of 24")
+        assert (caveat.problems, caveat.samples, decision.baseline.setting("part_of")) == (None, None, "r.json")
 
 
 def test_the_records_of_a_stored_baseline_are_those_of_its_own_file() -> None:
