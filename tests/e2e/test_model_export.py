@@ -133,12 +133,24 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
 
 
 def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: ModelExport, tmp_path: Path) -> None:
-    spec = ModelExportSpec(model=model, quantization="q8_0", output=tmp_path)
+    spec = ModelExportSpec(model=model, gguf=made.gguf, output=tmp_path)
     check = ExportCheck.of("demo", {"margin": 5, "fim_template": "qwen", "limit": 1})
     with pytest.raises(UserError, match="no decision is possible"):  # so that nothing is sampled
         export_model(spec, check, print, threading.Event())
     assert made.modelfile is not None
-    assert (tmp_path / "Modelfile").read_text() == made.modelfile.read_text()
+    assert (tmp_path / "Modelfile").read_text().splitlines()[1:] == made.modelfile.read_text().splitlines()[1:]
+
+
+@pytest.mark.parametrize(
+    ("options", "says"), [({"verifier": "nope"}, "unknown verifier"), ({"fim_template": "qwen"}, "suffix")]
+)
+def test_a_mistake_in_the_check_is_found_before_the_conversion(
+    model: Path, tmp_path: Path, options: dict[str, object], says: str
+) -> None:
+    spec = ModelExportSpec(model=model, quantization="q8_0", output=tmp_path)
+    with pytest.raises(UserError, match=says):
+        export_model(spec, ExportCheck.of("composed:60", {"margin": 50, **options}), print, threading.Event())
+    assert os.listdir(tmp_path) == []
 
 
 @pytest.mark.parametrize("kept_bytes", [0, -5000])

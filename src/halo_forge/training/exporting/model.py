@@ -27,10 +27,12 @@ from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.decide import decide
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.inputs import choose_problems, load_few_shot
 from halo_forge.runs.outputs import check_writable, page_output, safe_name, write_file
+from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
@@ -111,6 +113,11 @@ def export_model(
     needs_conversion = spec.gguf is None and (spec.fresh or not _is_complete(gguf))
     if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
+    if needs_conversion and check is not None:  # find a wrong --verifier or --python now; nothing is written
+        options = check.settings.run_settings() | {"output": folder / _CHECK / f"{name}.json", "fresh": True}
+        run = RunSpec(**options, prompts=check.prompts, model=spec.model)
+        with waiting(listener, "checking the options of --check"):
+            check_in_child(CheckRequest({"--check": run}, ALPHA, dry_run=False), listener, cancel)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
