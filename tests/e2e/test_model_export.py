@@ -178,6 +178,13 @@ def test_a_folder_with_other_files_is_refused(model: Path) -> None:
         export(model, model, quantization="f16")
 
 
+def test_gguf_with_the_folders_own_file_gets_advice_that_works(model: Path, made: ModelExport, tmp_path: Path) -> None:
+    copy = shutil.copytree(made.gguf.parent, tmp_path / "copy")
+    with pytest.raises(UserError, match="repeat the command that made it, without --gguf"):
+        export(model, copy, gguf=copy / made.gguf.name)
+    assert export(model, copy, quantization="q8_0").comparison.differences == ()
+
+
 def test_a_template_that_moves_the_system_message_gets_no_go_template(model: Path) -> None:
     moves = "{% for m in messages if m.role != 'system' %}{{ m.content }}{% endfor %}{{ messages[0].content }}"
     assert go_template(tokenizer_with(model, moves), "") is None

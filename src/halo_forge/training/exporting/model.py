@@ -124,6 +124,9 @@ def export_model(
         tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
         identity = _identity(spec, weights, quantization)
     outputs = _outputs(folder, gguf if spec.gguf is None else None)
+    if spec.gguf is not None and any(os.path.realpath(output.path) == os.path.realpath(gguf) for output in outputs):
+        advice = "repeat the command that made it, without --gguf, or choose another --output"
+        raise UserError(f"--gguf {gguf} is the file of the export in {folder}; to check it, {advice}")
     check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
     declare(reads=[weights.base, *weights.adapters, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
     _claim_folder(folder, identity, outputs, fresh=spec.fresh)
