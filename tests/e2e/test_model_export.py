@@ -133,12 +133,24 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
 
 
 def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: ModelExport, tmp_path: Path) -> None:
-    spec = ModelExportSpec(model=model, quantization="q8_0", output=tmp_path)
+    spec = ModelExportSpec(model=model, gguf=made.gguf, output=tmp_path)
     check = ExportCheck.of("demo", {"margin": 5, "fim_template": "qwen", "limit": 1})
     with pytest.raises(UserError, match="no decision is possible"):  # so that nothing is sampled
         export_model(spec, check, print, threading.Event())
     assert made.modelfile is not None
-    assert (tmp_path / "Modelfile").read_text() == made.modelfile.read_text()
+    assert (tmp_path / "Modelfile").read_text().splitlines()[1:] == made.modelfile.read_text().splitlines()[1:]
+
+
+@pytest.mark.parametrize(
+    ("options", "says"), [({"verifier": "nope"}, "unknown verifier"), ({"fim_template": "qwen"}, "suffix")]
+)
+def test_a_mistake_in_the_check_is_found_before_the_conversion(
+    model: Path, tmp_path: Path, options: dict[str, object], says: str
+) -> None:
+    spec = ModelExportSpec(model=model, quantization="q8_0", output=tmp_path)
+    with pytest.raises(UserError, match=says):
+        export_model(spec, ExportCheck.of("composed:60", {"margin": 50, **options}), print, threading.Event())
+    assert os.listdir(tmp_path) == []
 
 
 @pytest.mark.parametrize("kept_bytes", [0, -5000])
@@ -164,6 +176,13 @@ def test_an_empty_output_does_not_stand_for_the_working_directory() -> None:
 def test_a_folder_with_other_files_is_refused(model: Path) -> None:
     with pytest.raises(StoreError, match="exists, and is not recognised"):
         export(model, model, quantization="f16")
+
+
+def test_gguf_with_the_folders_own_file_gets_advice_that_works(model: Path, made: ModelExport, tmp_path: Path) -> None:
+    copy = shutil.copytree(made.gguf.parent, tmp_path / "copy")
+    with pytest.raises(UserError, match="repeat the command that made it, without --gguf"):
+        export(model, copy, gguf=copy / made.gguf.name)
+    assert export(model, copy, quantization="q8_0").comparison.differences == ()
 
 
 def test_a_template_that_moves_the_system_message_gets_no_go_template(model: Path) -> None:
