@@ -272,15 +272,15 @@ def test_a_lost_selection_is_written_again(
     assert (first.examples.read_bytes(), json.loads(first.selection.read_bytes())["kept"]) == (examples, 1)
 
 
-@pytest.mark.parametrize(("last_cycle", "runs"), [(1, 0), (2, 1)])
-def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_cycle_needs_them(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last_cycle: int, runs: int
+@pytest.mark.parametrize(("last_cycle", "control", "runs"), [(1, None, 0), (2, None, 1), (1, Control.SHAM, 1)])
+def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_training_needs_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last_cycle: int, control: Control | None, runs: int
 ) -> None:
     specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
     result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
     result.with_name(NAME).write_text('{"files": {}}')
     RunFiles.of(result).samples.unlink()
-    cycles(replace(PLAN, revision=1, cycles=last_cycle), tmp_path).draw(1)
+    cycles(replace(PLAN, revision=1, cycles=last_cycle, control=control), tmp_path).draw(1)
     assert len(specs) == runs
 
 

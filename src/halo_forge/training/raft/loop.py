@@ -136,6 +136,7 @@ class Cycles:
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
         is_selected = _kept_count(cycle_paths) and cycle_paths.samples.exists()
         is_needed = not done_marker.is_complete(self.paths.cycle(plan.cycles).root)  # later cycles train on them too
+        is_needed |= number == 1 and plan.control is not None and not done_marker.is_complete(self.paths.sham.root)
         is_lost = is_needed and not files.has_content(RunFiles.of(cycle_paths.samples).samples)
         if is_selected and not is_lost and not runner.rejudges_earlier:
             return
