@@ -22,7 +22,6 @@ from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import run_outputs, safe_name
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.store.ownership import set_aside
 from halo_forge.types.events import Listener, Note
 
 _STATE_FILE = "trainer_state.json"  # transformers' Trainer writes it last
@@ -49,12 +48,10 @@ def measure_curve(
     """
     specs = suite.specs()
     page = declare_files(suite.with_outputs(None, html), specs)
-    if redo.get("fresh"):  # first, or results of an earlier training would be in the table after resuming
-        folder = Path(str([*specs.values()][-1].output)).parent
-        for result in _stored_without_checkpoint(suite, folder):
-            for output in run_outputs(Path(result.path)):
-                set_aside(output.path)
-    measured = run_suite(suite, listener, cancel, **redo)
+    folder = Path(str([*specs.values()][-1].output)).parent
+    deleted = _stored_without_checkpoint(suite, folder) if redo.get("fresh") else []  # maybe of an earlier training
+    outdated = [output for result in deleted for output in run_outputs(Path(result.path))]
+    measured = run_suite(suite, listener, cancel, outdated, **redo)
 
     results = list(measured.results.values())
     if not redo.get("rejudge"):

@@ -11,7 +11,7 @@ import contextlib
 import hashlib
 import math
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -39,7 +39,7 @@ from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import track_result, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_prompt_revision
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store.ownership import Output, declare, head_matches
+from halo_forge.store.ownership import Output, declare, head_matches, set_aside
 from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -69,9 +69,17 @@ class SuiteResult:
 
 
 def run_suite(
-    suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
+    suite: Suite,
+    listener: Listener,
+    cancel: threading.Event,
+    outdated: Iterable[Output] = (),
+    *,
+    fresh: bool = False,
+    rejudge: bool = False,
 ) -> SuiteResult:
     """Run each model on each benchmark, skipping the pairs ("cells") that are complete. A failure stops no other run.
+
+    `fresh` also sets the `outdated` files aside, once the cells have passed their checks.
 
     Raises:
         UserError: a cell has a mistake; nothing was run.
@@ -86,6 +94,8 @@ def run_suite(
         listener(Planned(checked.plan))
     if fresh:  # all at once, since a suite that stops is resumed without --fresh
         specs = {cell: start_over(spec) for cell, spec in specs.items()}
+        for output in outdated:
+            set_aside(output.path)
 
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):

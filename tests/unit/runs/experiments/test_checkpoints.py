@@ -19,7 +19,7 @@ from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
 from halo_forge.runs.experiments.suite_file import read_suite
-from halo_forge.types.events import Event, Note
+from halo_forge.types.events import Event, Listener, Note, Planned
 from support.comparing import RUN, write_result
 from support.running import FakeEngine, write_problems
 
@@ -107,7 +107,7 @@ def test_a_curve_grows_and_keeps_deleted_checkpoints(small_directory: Path) -> N
 
 @pytest.mark.usefixtures("calls")
 def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(monkeypatch: pytest.MonkeyPatch) -> None:
-    def measured(step: int, **redo: bool) -> list[str]:
+    def measured(step: int, listener: Listener = print, **redo: bool) -> list[str]:
         (place := Path("out", f"checkpoint-{step}")).mkdir(parents=True, exist_ok=True)
         for name in ("config.json", "tokenizer_config.json", "model.safetensors"):
             (place / name).write_text("{}")
@@ -115,7 +115,7 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
         FakeEngine(info).install(monkeypatch)
         settings = {"prompts": "p.jsonl", "samples": 1, "workers": 1, "engine": "transformers"}
         suite = read_suite({**settings, "models": [info.source], "hardware_metrics": False})
-        comparison, _ = measure_curve(suite, None, print, cancel, **redo)
+        comparison, _ = measure_curve(suite, None, listener, cancel, **redo)
         return [row.result.name for row in comparison.rows]
 
     write_problems(["a"])
@@ -123,14 +123,17 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
     cancel = threading.Event()
     measured(900)
     shutil.rmtree("out")
+    Path("p.jsonl").rename("moved.jsonl")
+    with pytest.raises(UserError):  # a refused command sets nothing aside
+        measured(100, fresh=True)
+    Path("moved.jsonl").rename("p.jsonl")
     assert measured(100) == ["checkpoint-100", "checkpoint-900"]
     assert measured(100, fresh=True) == measured(100) == ["checkpoint-100"]
     assert Path("results/suite/p/checkpoint-900.samples.jsonl.old-1").exists()
 
     shutil.rmtree("out")
-    cancel.set()
-    with pytest.raises(Cancelled):
-        measured(200, fresh=True)
+    with pytest.raises(Cancelled):  # before the first sample
+        measured(200, lambda event: cancel.set() if isinstance(event, Planned) else None, fresh=True)
     cancel.clear()
     assert measured(200) == ["checkpoint-200"]
 
