@@ -43,7 +43,7 @@ from halo_forge.training.resume import session_seconds
 from halo_forge.training.teacher import for_teacher
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
 from halo_forge.types.plan import total
-from halo_forge.types.usage import total_usage
+from halo_forge.types.usage import Usage, total_usage
 from halo_forge.version import __version__
 
 Counts = dict[str, tuple[int, int]]  # `n` and `c`, by problem
@@ -257,7 +257,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
 
     return {
         "model": plan.model,
-        **({} if plan.teacher is None else {"teacher": _teacher_record(paths.cycle(1).samples)}),
+        **({} if plan.teacher is None else {"teacher": _teacher_record(paths.cycle(1).samples, cycles[0]["drawn"])}),
         "chosen_cycle": chosen,
         "final_model": str(paths.cycle(chosen).final_model),
         "resumed": resumed,
@@ -275,18 +275,19 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
     }
 
 
-def _teacher_record(samples: Path) -> JSONObject:
+def _teacher_record(samples: Path, sampled: JSONObject) -> JSONObject:
     """The teacher's name, and the tokens, money, time and energy of all its rounds and tries."""
-    result, sampled = _read(samples), cycle_figures(samples, ks=())
-    asked = (judged.sample for _, judged in all_tries(samples, result.max_tries))
-    usage = total_usage(sample for sample in asked if sample.error is None or sample.n_tokens)  # an error has no count
+    result, usage = _read(samples), Usage()
+    if RunFiles.of(samples).samples.exists():  # a finished run does not ask the teacher again for deleted samples
+        asked = (judged.sample for _, judged in all_tries(samples, result.max_tries))
+        usage = total_usage(one for one in asked if one.error is None or one.n_tokens)  # an error has no count
     return {
         "name": result.model,
         "prompt_tokens": usage.prompt,
         "completion_tokens": usage.completion,
         "usd": None if result.cost is None else result.cost.prices.cost(usage),
         "seconds": sampled["seconds"],
-        "energy_wh": _energy_wh(sampled["hardware"]),
+        "energy_wh": _energy_wh(sampled.get("hardware")),
     }
 
 

@@ -44,10 +44,11 @@ from halo_forge.training.resume import (
 )
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.select import TrainingSelection
-from halo_forge.training.summary import strict_counts
+from halo_forge.training.summary import _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
+from support.comparing import write_result
 from support.rafting import WRONG, candidate, problem
 from support.running import Events, write_lines, write_problems
 
@@ -282,6 +283,12 @@ def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_training_needs_them
     RunFiles.of(result).samples.unlink()
     cycles(replace(PLAN, revision=1, cycles=last_cycle, control=control), tmp_path).draw(1)
     assert len(specs) == runs
+
+
+def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path) -> None:
+    write_result(result := tmp_path / "samples.json", [(1, 1)])
+    record = _teacher_record(result, {"seconds": 2.0, "hardware": None})
+    assert (record["prompt_tokens"], record["usd"], record["seconds"]) == (None, None, 2.0)
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
