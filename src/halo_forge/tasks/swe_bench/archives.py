@@ -90,19 +90,13 @@ class Archives:
         Raises:
             DependencyError: the archive is not available. `advice` says what to do.
         """
-
-        def checked(content: bytes, what: str) -> bytes:
-            if not is_pinned(hashlib.sha256(content).hexdigest()):
-                raise DependencyError(f"no file of the commit has the SHA-256 of {what}")
-            return content
-
         if not self.may_download:
             raise DependencyError(NOT_FOR_CLIENTS)
         name = urls[0].rpartition("/")[2]
         if directory := os.environ.get(VARIABLE):
             path = Path(directory, name).expanduser()
             try:
-                return self._store(name, checked(path.read_bytes(), str(path)))
+                return self._store(name, path.read_bytes(), is_pinned, origin=str(path))
             except OSError as error:
                 raise DependencyError(f"{path}: {error.strerror}") from None
 
@@ -113,7 +107,7 @@ class Archives:
         for url in candidates:
             self.tick()
             try:
-                return self._store(name, checked(download(url, only_https=True), "the download"))
+                return self._store(name, download(url, only_https=True), is_pinned, origin="the download")
             except (DownloadError, DependencyError) as error:
                 errors.append(error)
         raise DependencyError(str(errors[0]))
@@ -126,12 +120,14 @@ class Archives:
             return [f"put a copy of each archive there, or unset {VARIABLE}"]
         return [f"put a copy of each archive into a directory, and set {VARIABLE} to that"]
 
-    def _store(self, name: str, content: bytes) -> bytes:
+    def _store(self, name: str, content: bytes, is_pinned: Callable[[str], bool], origin: str) -> bytes:
         def fill(directory: Path) -> None:
             (directory / name).write_bytes(content)
 
-        key = (name, hashlib.sha256(content).digest())
-        cache.ensure(cache.entry(_entry_name(self.repository), key), fill, self.tick)
+        sha256 = hashlib.sha256(content)
+        if not is_pinned(sha256.hexdigest()):
+            raise DependencyError(f"no file of the commit has the SHA-256 of {origin}")
+        cache.ensure(cache.entry(_entry_name(self.repository), (name, sha256.digest())), fill, self.tick)
         return content
 
 
