@@ -131,10 +131,8 @@ def _lines(script: str) -> Iterator[tuple[str, bool]]:
     """Each line, and whether it is a command and not a part of a here-document."""
     end = None  # inside a here-document, the word that ends it, such as EOF
     for line in script.split("\n"):
-        if end is not None:
-            end = None if line.lstrip("\t") == end else end
-            yield line, False
-        else:
-            if opening := _HERE_DOCUMENT.search(line):
-                end = opening["end"]
-            yield line, True
+        yield line, end is None
+        if line.lstrip("\t") == end:
+            end = None
+        elif end is None and (opening := _HERE_DOCUMENT.search(line)):
+            end = opening["end"]
