@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import tarfile
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -56,8 +55,8 @@ def setup_of(
 
 
 def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], directory: Path) -> tuple[str, None]:
-    command = Command(("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup), _LIMITS, wants_result=True)
-    execution = run(replace(command, stdin=tree_archive(tree)))
+    argv = ("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup)
+    execution = run(Command(argv, _LIMITS, stdin=tree_archive(tree), wants_result=True))
     if (failure_reason := failure(execution, _LIMITS)) is not None:
         _, how = failure_reason
         last_output = last_line(execution.stderr or execution.stdout)
