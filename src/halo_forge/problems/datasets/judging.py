@@ -127,11 +127,12 @@ def keys_for_calls(
     parameter_list, returns = (signature[1], signature[2]) if signature else ("", "")
     # Split at the commas outside of brackets, so that "a: Dict[str, int]" stays whole.
     parameters = [part for part in re.split(r",(?![^[]*\])", parameter_list) if part.strip() not in ("self", "")]
+    names = [re.split("[:=]", parameter)[0].strip() for parameter in parameters]
     may_wrap = False  # whether the one-element lists around the expected results may be a part of the results
     if all(isinstance(inputs, dict) for inputs, _ in pairs):  # {"a": 1, "b": 2}
-        pairs = [(_as_positional(inputs, parameters), expected) for inputs, expected in pairs]
+        pairs = [(_as_positional(inputs, names), expected) for inputs, expected in pairs]
     if all(isinstance(inputs, str) for inputs, _ in pairs):  # "1\n2" or "[1, 2]"
-        calls = _parse_json_calls(pairs, parameters, as_lists=as_lists)
+        calls = _parse_json_calls(pairs, names, as_lists=as_lists)
     elif all(isinstance(inputs, list | tuple) for inputs, _ in pairs):  # [1, 2]
         calls = [(list(inputs), expected) for inputs, expected in pairs]
         if _are_wrapped([expected for _, expected in calls], returns, is_leetcode=is_leetcode):
@@ -161,7 +162,7 @@ def keys_for_calls(
     return {"tests": build_suite("calls", setup, asserts, *extra_helpers), "preamble": preamble}
 
 
-def _parse_json_calls(pairs: Pairs, parameters: Sequence[str], *, as_lists: bool) -> list[tuple[list[Any], Any]]:
+def _parse_json_calls(pairs: Pairs, parameters: list[str], *, as_lists: bool) -> list[tuple[list[Any], Any]]:
     """Parse calls whose arguments are JSON: one value per line, one list, or (with `as_lists`) one object."""
     arguments = [[parse_literal(line) for line in inputs.split("\n") if line.strip()] for inputs, _ in pairs]
     if as_lists and all(len(values) == 1 and _is_keyword_dict(values[0], parameters) for values in arguments):
@@ -176,18 +177,14 @@ def _parse_json_calls(pairs: Pairs, parameters: Sequence[str], *, as_lists: bool
     return calls
 
 
-def _parameter_names(parameters: Sequence[str]) -> list[str]:
-    return [re.split("[:=]", parameter)[0].strip() for parameter in parameters]
-
-
-def _is_keyword_dict(inputs: Any, parameters: Sequence[str]) -> bool:
+def _is_keyword_dict(inputs: Any, parameters: list[str]) -> bool:
     """Whether a test's input is a dict of keyword arguments, and not a dict that is the function's only argument."""
-    return isinstance(inputs, dict) and (len(parameters) != 1 or list(inputs) == _parameter_names(parameters))
+    return isinstance(inputs, dict) and (len(parameters) != 1 or list(inputs) == parameters)
 
 
-def _as_positional(inputs: JSONObject, parameters: Sequence[str]) -> list[Any]:
+def _as_positional(inputs: JSONObject, parameters: list[str]) -> list[Any]:
     """Convert named arguments to a list, in the order of the function's signature if that is known."""
-    names = _parameter_names(parameters)[: len(inputs)] if parameters else list(inputs)
+    names = parameters[: len(inputs)] if parameters else list(inputs)
     if inputs.keys() != set(names):
         raise Unreadable(f"name arguments that the function does not have: {', '.join(map(str, list(inputs)[:8]))}")
     return [inputs[name] for name in names]
