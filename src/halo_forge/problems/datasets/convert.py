@@ -176,6 +176,9 @@ def _judging_keys(
         )
         keys = {key: value for key, value in keys.items() if key != "entry_point"}
         derived["preamble"] += keys.pop("preamble", "")
+        if "language" in keys and language is not Language.PYTHON:
+            raise Unreadable(f"call a function in {keys['language']}, and only Python's can be called")
+        defaults = {key: value for key, value in defaults.items() if key != "language"}
     elif language is not Language.PYTHON:  # test code in another language is used unchanged
         derived = {"tests": "\n".join(tests.statements)} if tests.statements else {}
     elif tests.statements:  # a list of Python asserts
@@ -186,12 +189,8 @@ def _judging_keys(
             derived["framework"] = shape.framework
     else:
         return jsonl.with_defaults(keys, defaults)  # halo-forge's own keys, with their own default language
-    is_call = bool(tests.pairs and tests.function)
-    if is_call and "language" in keys and language is not Language.PYTHON:
-        raise Unreadable(f"call a function in {keys['language']}, and only Python's can be called")
-    usable_defaults = {key: value for key, value in defaults.items() if not (is_call and key == "language")}
     # Later operands win: the row's keys and the user's defaults override the derived keys.
-    return {"language": "python"} | derived | jsonl.with_defaults(keys, usable_defaults, other_fields=derived)
+    return {"language": "python"} | derived | jsonl.with_defaults(keys, defaults, other_fields=derived)
 
 
 def _has_bare_asserts(suite: str, tests: RowTests) -> bool:
