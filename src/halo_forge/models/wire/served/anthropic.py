@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.anthropic import call_block
 from halo_forge.models.wire.served import base
-from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
+from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, OutputOptions, ToolChoice
 from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
@@ -46,16 +46,12 @@ class _Tool(RequestObject):
     input_examples: tuple[JSONObject, ...] = ()
 
 
-class _Output(RequestObject):
-    format: Format | None = None
-
-
 class _Request(RequestObject):
     messages: list[_Message]
     system: str | list[ContentPart] | None = None
     tools: tuple[_Tool, ...] = ()
     tool_choice: ToolChoice | None = None
-    output_config: _Output | None = None
+    output_config: OutputOptions | None = None
     output_format: Format | None = None
     stop_sequences: tuple[str, ...] = ()
     stream: bool = False
@@ -77,7 +73,7 @@ class MessagesApi:
             [Message("system", text_of(request.system, "")), *messages],
             map(_convert_tool, request.tools),
             request.tool_choice,
-            (request.output_config or _Output()).format or request.output_format,
+            (request.output_config or OutputOptions()).format or request.output_format,
             request.stop_sequences,
             request.stream,
         )

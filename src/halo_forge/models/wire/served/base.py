@@ -73,6 +73,12 @@ class Format(RequestObject):
     json_schema: Format | None = None
 
 
+class OutputOptions(RequestObject):
+    """The object around the format: Anthropic's ``output_config``, and ``text`` in the Responses API."""
+
+    format: Format | None = None
+
+
 class ToolChoice(RequestObject):
     """Which tool a reply has to call. Chat completions nest its name inside `function`."""
 

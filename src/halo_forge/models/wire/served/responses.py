@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.responses import call_item
 from halo_forge.models.wire.served import base
-from halo_forge.models.wire.served.base import MODEL, Format, Incoming, ToolChoice, full_name
+from halo_forge.models.wire.served.base import MODEL, Incoming, OutputOptions, ToolChoice, full_name
 from halo_forge.models.wire.served.chat import error_fields
 from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
@@ -62,16 +62,12 @@ class _Item(RequestObject):
     tools: tuple[_Tool, ...] = ()
 
 
-class _Text(RequestObject):
-    format: Format | None = None
-
-
 class _Request(RequestObject):
     input: str | list[_Item]
     instructions: str = ""
     tools: tuple[_Tool, ...] = ()
     tool_choice: str | ToolChoice | None = None
-    text: _Text | None = None
+    text: OutputOptions | None = None
     previous_response_id: str | None = None
     stream: bool = False
 
@@ -101,7 +97,7 @@ class ResponsesApi:
             [Message("system", request.instructions), *_convert_items(turns, reader)],
             (_convert_tool(name, tool) for name, (_, tool) in self._tools.items()),
             request.tool_choice,
-            (request.text or _Text()).format,
+            (request.text or OutputOptions()).format,
             stop=(),
             is_streamed=request.stream,
         )
