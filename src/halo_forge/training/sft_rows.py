@@ -88,10 +88,12 @@ class Row:
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
-            messages = parse_if_json(self._take(names[0]) or [])
+            messages = parse_if_json(self._take(names[0]))
             if not isinstance(messages, list):  # such as the conversation's id
                 raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
             return self._conversation(messages)
+        elif "messages" in self._cells and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):  # an empty conversation
+            return self._conversation([])
         else:
             answer = self._answer()
             question = self._question(answer)
@@ -121,7 +123,7 @@ class Row:
         return {"prompt": question, "completion": answer}
 
     def _present(self, names: Sequence[str]) -> list[str]:
-        return [name for name in names if name in self.unread or (name == "messages" and name in self._cells)]
+        return [name for name in names if name in self.unread]
 
     def _joined(self, names: Sequence[str]) -> Any:
         """The values of these columns as paragraphs, unless they are messages. A row may lack some of them."""

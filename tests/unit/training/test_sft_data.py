@@ -341,6 +341,12 @@ def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None
     assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
 
+@pytest.mark.parametrize("empty", [[], ""])
+def test_a_table_may_have_both_pairs_and_conversations(file: Callable[..., str], empty: Any) -> None:
+    rows = PAIR | {"messages": empty}, {"prompt": "", "completion": "", "messages": TURNS[3:]}
+    assert shown(read(file(*rows))) == [("[u:q]", "a|"), ("[u:r]", "b|")]
+
+
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
         read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
@@ -418,6 +424,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": "q", "completion": "\0"}, "'completion' holds a NUL character"),
         ({"prompt": "q", "completion": "\ud800"}, "'completion' holds half of a surrogate pair"),
         ({"messages": []}, "no message is an answer"),
+        ({"id": 1, "messages": [], "tools": TOOLS}, "no message is an answer"),
         ({"messages": [MESSAGE]}, "no message is an answer"),
         ({"messages": [{"role": "assistant", "content": "a"}]}, "no message is an answer"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": " "}]}, "'messages[1].content' is empty"),
