@@ -199,7 +199,8 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     identity["rules"] = {"references": References.NONE} | rules
     ignored = ("micro_batch", "steps") if identity["revision"] == 1 else ("micro_batch",)
     training = _without(identity["training"], ignored)
-    settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IGNORED_SETTINGS)
+    defaults = {"prompt_revision": FIRST_PROMPT_REVISION, "tries": 1}
+    settings = defaults | _without(identity["settings"], _IGNORED_SETTINGS)
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}
 
 

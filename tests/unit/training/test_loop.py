@@ -568,6 +568,17 @@ def test_a_run_goes_on_with_fewer_examples_in_memory(tmp_path: Path) -> None:
     assert claim(place, replace(PLAN, training=replace(PLAN.training, micro_batch=1))) == 0
 
 
+def test_a_run_resumes_with_the_default_of_tries_written_out(tmp_path: Path) -> None:
+    def with_tries(tries: int) -> Plan:
+        return replace(PLAN, settings=PLAN.settings.model_copy(update={"tries": tries}))
+
+    place = RunPaths(tmp_path)
+    claim(place, PLAN)
+    check_resumable(place, with_tries(1), knows_base=True)
+    with pytest.raises(StoreError, match=r"\(tries: 1 there, 2 now\)"):
+        check_resumable(place, with_tries(2), knows_base=True)
+
+
 def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
