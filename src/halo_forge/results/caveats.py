@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence, Sized
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import islice
 
 from halo_forge.errors import pluralise, quote
@@ -43,8 +43,8 @@ class _JudgedRun:
     """The input of every check: a result, its judged problems, and the signs of trouble in their samples."""
 
     result: Result
-    problems: Sequence[Problem] = ()
-    symptoms: Symptoms = field(default_factory=Symptoms)
+    problems: Sequence[Problem]
+    symptoms: Symptoms
     is_later_try: bool = False  # whether the symptoms are those of the tries after the first
 
     def share(self, affected: Affected) -> str:
@@ -80,7 +80,8 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
         return result.caveats
-    return tuple(_all_caveats(_JudgedRun(result), result.warnings))
+    symptoms = Symptoms(only_reasoning=Affected(result.tokens.thinking_cut))
+    return tuple(_all_caveats(_JudgedRun(result, (), symptoms), result.warnings))
 
 
 def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
@@ -312,13 +313,11 @@ def _filtered(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
-    affected = run.symptoms.only_reasoning
-    first_tries = run.result.tokens.thinking_cut - run.symptoms.only_reasoning_in_full_context
-    if samples := affected.samples if run.is_later_try else first_tries:
-        subject = run.share(affected) if run.is_later_try else pluralise(samples, "sample")
+    if (affected := run.symptoms.only_reasoning).samples:
+        subject = run.share(affected) if run.is_later_try else pluralise(affected.samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
         advice = _more_tokens_advice(run, affected, is_for_thinking=True)
-        yield Caveat("only_reasoning", what, advice, len(affected.problems) or None, samples)
+        yield Caveat("only_reasoning", what, advice, len(affected.problems) or None, affected.samples)
 
 
 def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
