@@ -107,25 +107,26 @@ class SampleIndex:
         is_cycle = files.result.name == CyclePaths(folder).samples.name and RunPaths(folder.parent).plan.exists()
         scope = Scope(problems, result.setting("samples"))
         counts = result.problems or {}
-        scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
+        verdicts, passes = Counter[str](), Counter[str]()  # of first tries, by problem id
         is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts
         newer = set[SampleKey]()
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, read_samples_file(files.samples)):
             stop_if_cancelled(cancel)
             sample = replace(judged.sample, token_ids=None)
-            if sample.problem_id not in problems and (sample.problem_id in counts or self._spec.only is not None):
+            name = sample.problem_id
+            if name not in problems and (name in counts or self._spec.only is not None):
                 continue  # its problem is not selected
-            verdicts = scores[sample.problem_id, 0] + scores[sample.problem_id, 1]
-            if is_resumed and attempt == 1 and scope.has(sample.key) and verdicts == counts[sample.problem_id].n:
+            if is_resumed and attempt == 1 and scope.has(sample.key) and verdicts[name] == counts[name].n:
                 newer.add(sample.key)
             is_counted = scope.has(sample.key) and sample.key not in newer
-            if not (sample.problem_id in problems if is_cycle else is_counted):
+            if not (name in problems if is_cycle else is_counted):
                 why = Dropped.NOT_JUDGED if judged.verdict.score is None else "stored, but not counted in its result"
                 self._dropped[str(why)] += 1
                 continue
             if attempt == 1 and is_counted:
-                scores[sample.problem_id, judged.verdict.score] += 1
-            if (problem := problems[sample.problem_id]).hash not in allowed_hashes:
+                verdicts[name] += judged.verdict.score is not None
+                passes[name] += judged.verdict.passed
+            if (problem := problems[name]).hash not in allowed_hashes:
                 self._dropped["of a problem whose pass can be forged"] += 1
                 continue
 
@@ -142,11 +143,8 @@ class SampleIndex:
             yield problem.hash, number, str(sample.index), attempt, rank, reason is None, has_failed, data
 
         # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced or partly copied file.
-        for name in problems:
-            passed = counts[name].c
-            failed = counts[name].n - passed
-            if scores[name, 1] != passed or scores[name, 0] != failed:
-                raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
+        if any((verdicts[name], passes[name]) != (counts[name].n, counts[name].c) for name in problems):
+            raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
 
     def _describe(self, sample: Sample, attempt: int) -> None:
         """Update the attributes with a usable sample."""
