@@ -76,7 +76,7 @@ class RunStore(AbstractContextManager["RunStore"]):
         self.has_written_problems = False
         self.judged_keys = progress.judged
         self.waiting_keys = progress.waiting
-        self._verdicts = progress.verdicts
+        self._progress = progress
         self._waiting_at_start = SampleKeys(progress.waiting)
         self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text
         self._samples = Appender(files.samples)
@@ -199,8 +199,7 @@ class RunStore(AbstractContextManager["RunStore"]):
             self._generated.append(line)
             if sample.error is not None:
                 self._unanswered.add(sample.key)
-            if sample.episode is not None and sample.episode.ending is not None:
-                self.endings[sample.key] = sample.episode.ending
+            self._progress.add_ending(sample.key, sample.episode)
             self.waiting_keys.add(sample.key)
 
     def add_judged(self, sample: Sample, verdict: Verdict, times: Times) -> None:
@@ -229,7 +228,7 @@ class RunStore(AbstractContextManager["RunStore"]):
             if sample.key in self.judged_keys:
                 raise ValueError(f"sample {sample.key} has a verdict already")
             offset = self._samples.append(line)
-            self._verdicts.add(verdict.program, verdict.outcome, offset, judged.judge_revision)
+            self._progress.verdicts.add(verdict.program, verdict.outcome, offset, judged.judge_revision)
             self.judged_keys.add(sample.key)
             self.waiting_keys.discard(sample.key)
 
@@ -267,7 +266,7 @@ class RunStore(AbstractContextManager["RunStore"]):
     def find_verdict(self, program: str) -> Verdict | None:
         """The first verdict that the current judge gave the program with this digest; ``None`` if there is none."""
         with self._mutex:
-            offset = self._verdicts.find(program)
+            offset = self._progress.verdicts.find(program)
         try:
             stored = None if offset is None else line_at(self.files.samples, offset, decode_judged)
         except OSError:  # then the sample is judged as if there were no earlier verdict
