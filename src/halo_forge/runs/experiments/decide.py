@@ -331,7 +331,7 @@ def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
 
 def _check_same_judge(result: Result, other: RunSpec, cancel: threading.Event) -> None:
     """Each look checks all settings, but those of the judge are known before any sample is paid for."""
-    run = result.run | {"packages": {}} | judging_identity_in_child(other, cancel)
+    run = {**result.run, "packages": {}, **judging_identity_in_child(other, cancel)}
     _check_comparable([result, result.model_copy(update={"run": run, "path": "this command"})])
 
 

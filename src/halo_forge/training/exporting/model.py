@@ -115,7 +115,7 @@ def export_model(
         tools.check_type(quantization)
     if needs_conversion and check is not None:  # find a wrong --verifier or --python now; nothing is written
         options = check.settings.run_settings() | {"output": folder / _CHECK / f"{name}.json", "fresh": True}
-        run = RunSpec(**options, prompts=check.prompts, model=spec.model)
+        run = RunSpec.model_validate(options | {"prompts": check.prompts, "model": spec.model})
         with waiting(listener, "checking the options of --check"):
             check_in_child(CheckRequest({"--check": run}, ALPHA, dry_run=False), listener, cancel)
     with waiting(listener, f"reading {source.name}"):
