@@ -152,7 +152,7 @@ def _copy_run(run: RunFiles, copy: RunFiles) -> None:
     with store_errors(copy.result):
         copy.result.parent.mkdir(parents=True, exist_ok=True)
         # For a run of the first format, the result and the files' times decide whether changed problems are accepted.
-        for part in ("samples", "generated", "hardware", "run", "result"):
+        for part in ("samples", "generated", "steps", "hardware", "run", "result"):
             if (source := getattr(run, part)).is_file():
                 target = shutil.copyfile(source, getattr(copy, part))
                 os.utime(target, (source.stat().st_atime, source.stat().st_mtime))

@@ -9,6 +9,7 @@ import re
 import shutil
 import threading
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -33,7 +34,9 @@ from halo_forge.runs.experiments.decide import _max_samples, decide, plan_decisi
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import smallest_difference
+from halo_forge.store.steps import StepLog
 from halo_forge.training.summary import record_groups
+from halo_forge.types.episode import Step
 from halo_forge.types.events import Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
@@ -377,6 +380,16 @@ def test_a_damaged_earlier_run_is_not_said_to_have_other_settings() -> None:
     Path("results/bad-p.json").write_text('{"tot')
     _, events = decided(BAD, SAME, max_samples=1)
     assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
+
+
+def test_a_reused_run_keeps_the_steps_of_its_unfinished_episodes() -> None:
+    run(model=BAD, samples=1, output=None)
+    unfinished = load_problems("p.jsonl").problems[0]
+    with closing(StepLog(Path("results/bad-p.steps.jsonl"), is_finished=lambda key: False)) as log:
+        log.add(unfinished, 1, 0, Step("paid for"))
+    decided(BAD, SAME, max_samples=1, output="out")
+    with closing(StepLog(Path("out/bad.steps.jsonl"), is_finished=lambda key: False)) as log:
+        assert log.earlier(unfinished, 1) == (Step("paid for"),)
 
 
 def test_reused_samples_keep_their_hardware_figures() -> None:
