@@ -28,7 +28,6 @@ from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
-_EVALPLUS_KEY = "eval"  # EvalPlus's own file has a "pass_at_k" too, in another format
 _HEAD_BYTES = 512
 _RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_NUMBER = 10**9  # more than any revision, and than the tokens of any sample
@@ -40,6 +39,11 @@ def is_comparison(data: JSONObject) -> bool:
     return data.get("kind") == COMPARISON
 
 
+def _is_from_evalplus(data: JSONObject) -> bool:
+    """EvalPlus's own file has a "pass_at_k" too, in another format, and its verdicts under "eval"."""
+    return isinstance(data.get("eval"), dict)
+
+
 def looks_like_result(raw: bytes) -> bool:
     """Whether a file that was found in a folder is a result. Most other files are rejected without parsing them."""
     if f'"{_RESULT_KEY}"' not in raw.decode(json.detect_encoding(raw), "replace"):  # PowerShell saves UTF-16
@@ -48,7 +52,7 @@ def looks_like_result(raw: bytes) -> bool:
         data = json.loads(raw)
     except (ValueError, RecursionError):
         return False
-    return isinstance(data, dict) and _RESULT_KEY in data and _EVALPLUS_KEY not in data and not is_comparison(data)
+    return isinstance(data, dict) and _RESULT_KEY in data and not _is_from_evalplus(data) and not is_comparison(data)
 
 
 def starts_like_result(path: Path) -> bool:
@@ -78,7 +82,7 @@ def parse_object(text: str, source: Source) -> JSONObject:
 
 def read_result(data: JSONObject, source: Source) -> Result:
     """Validate a JSON object as a result."""
-    if _RESULT_KEY not in data or _EVALPLUS_KEY in data:
+    if _RESULT_KEY not in data or _is_from_evalplus(data):
         why = "it is in EvalPlus's format" if _RESULT_KEY in data else f"it has no {quote(_RESULT_KEY)}"
         raise source.invalid(f"not a result: {why}; name a file that benchmark run or score wrote")
     try:

@@ -154,6 +154,11 @@ def test_the_file_of_evalplus_is_no_result(tmp_path: Path) -> None:
         load(other)
 
 
+def test_a_result_with_a_label_named_eval_is_not_taken_for_evalplus(tmp_path: Path) -> None:
+    (tmp_path / "a.json").write_text(json.dumps({"eval": "nightly", **PUBLISHED}))
+    assert load(tmp_path) == load(tmp_path / "a.json") == ["a"]
+
+
 def test_a_json_file_that_is_named_after_a_file_of_samples_is_a_result(tmp_path: Path) -> None:
     (tmp_path / "samples.jsonl_results.json").write_text('{"pass_at_k": {"1": 0.5}}')
     assert load_results([tmp_path]).results[0].pass_at_k == {1: 0.5}
