@@ -102,7 +102,8 @@ def _without_comments(code: str, language: Language) -> str:
         is_code = literal_end is None or code.endswith("\\", 0, opening.start())  # JavaScript's /[/*]/ and /https:\/\//
         is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_code
         literal = code[opening.start() : end].encode("unicode_escape").decode()
-        parts.append(" " if is_comment else literal.replace(" ", r"\x20"))  # the spaces in a string count
+        separator = " " if re.fullmatch(r"\w\w", parts[-1][-1:] + code[end : end + 1]) else ""
+        parts.append(separator if is_comment else literal.replace(" ", r"\x20"))  # the spaces in a string count
     return " ".join("".join([*parts, code[end:]]).split())
 
 

@@ -59,6 +59,12 @@ def test_a_body_that_is_a_docstring_alone() -> None:
     assert bare('def f():\n    "says"') == bare("def f():\n    pass") != bare("def f():\n    return")
 
 
+def test_a_comment_inside_a_line_separates_only_words() -> None:
+    assert bare("sort(v, /*stable=*/true);", Language.CPP) == bare("sort(v, true);", Language.CPP)
+    assert bare("solve(/*verbose=*/false);", Language.CPP) == bare("solve(false);", Language.CPP)
+    assert bare("int/**/x;", Language.CPP) == bare("int x;", Language.CPP)
+
+
 def test_other_languages_go_by_their_text() -> None:
     first = "int main() {\n  // one\n  return 1; /* two\n lines */\n}"
     assert bare(first, Language.C) == bare("int main() { return 1; }", Language.C)
