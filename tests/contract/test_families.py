@@ -171,6 +171,12 @@ def test_a_model_that_calls_its_output_layer_the_decoder_gets_an_adapter() -> No
     assert with_new_adapter(base, ONE_STEP).layers == {"attention": 4, "mlp": 2}
 
 
+def test_an_output_projection_in_a_module_of_its_own_counts_as_attention() -> None:
+    sizes = {"hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    base = transformers.GitForCausalLM(transformers.GitConfig(vision_config=sizes, **sizes))
+    assert with_new_adapter(base, ONE_STEP).layers == {"attention": 4, "mlp": 2}
+
+
 def test_experts_share_the_rank(mixture: Path, tmp_path: Path) -> None:
     trained(mixture, tmp_path, ONE_STEP)
     config = json.loads((tmp_path / ADAPTER / "adapter_config.json").read_text())

@@ -128,7 +128,8 @@ def _kind_of_linear(name: str, parent: Any) -> Layers:
         return Layers.EXPERTS
     if path & _ROUTER_NAMES:
         return Layers.ROUTERS
-    return Layers.ATTENTION if "self_attn" in path or _ATTENTION_CLASS.search(type(parent).__name__) else Layers.MLP
+    is_attention = path & {"self_attn", "attention"} or _ATTENTION_CLASS.search(type(parent).__name__)
+    return Layers.ATTENTION if is_attention else Layers.MLP
 
 
 def _experts_per_token(config: Any) -> int:
