@@ -105,7 +105,7 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
 
 def ignores_special_tokens(problem: Problem) -> bool:
     """Whether the judge drops special tokens. A custom command or a SWE-bench instance reads the answer as it is."""
-    return problem.custom is None and (problem.project is not None or not problem.is_tree)
+    return problem.custom is None and not problem.needs_agent
 
 
 def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
