@@ -47,7 +47,9 @@ def benchmark_and_compare(halo: CommandLine, engine: str) -> None:
     compare = "halo-forge benchmark compare results/*.json"
     compared = json.loads(typed(halo, f"{compare} --format json --html stages.html").out)
     names = [model["name"] for model in compared["models"] if "test" not in model["name"]]  # the first run's own file
-    assert names == ["sft", "cycle_1", "benchmark", "cycle_3", "cycle_5"]
+    # For real models, cycle_3_final is cycle_3/final_model, so its second result is a copy and is not added.
+    third = ["benchmark", "cycle_3"] if engine == "scripted:" else ["cycle_3"]
+    assert names == ["sft", "cycle_1", *third, "cycle_5"]
     assert compared["baseline"] == "sft"
     assert "pass@1 after each stage of training" in (halo.directory / "stages.html").read_text()
     named = halo("benchmark", "compare", "results/benchmark.json", "results/sft.json")
