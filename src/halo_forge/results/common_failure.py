@@ -6,6 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import option_of
@@ -111,9 +112,10 @@ def _more(key: str, own_limit: float | None) -> str:
 def _first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
-    lines = [line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line)]
-    reasons = _EXCEPTION.findall(detail) or lines or _ERROR_WITH_LIST.findall(detail)
-    return reasons[0].strip()[:_MAX_REASON_CHARS] if reasons else ""
+    exceptions = (match[1] for match in _EXCEPTION.finditer(detail))
+    lines = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
+    headings = (match[0] for match in _ERROR_WITH_LIST.finditer(detail))
+    return next(chain(exceptions, lines, headings), "").strip()[:_MAX_REASON_CHARS]
 
 
 def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
