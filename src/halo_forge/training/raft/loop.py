@@ -304,8 +304,8 @@ def _kept_count(cycle_paths: CyclePaths) -> int:
     if not files.has_content(cycle_paths.selection):
         return 0
     kept: int = json.loads(cycle_paths.selection.read_bytes())["kept"]
-    examples = [example for _, example in decode_lines(cycle_paths.examples, partial(decode_as, Example))]
-    return kept if len(examples) >= kept and None not in examples else 0  # an episode may have several examples
+    is_intact = [example is not None for _, example in decode_lines(cycle_paths.examples, partial(decode_as, Example))]
+    return kept if len(is_intact) >= kept and all(is_intact) else 0  # an episode may have several examples
 
 
 def run(cycles: Cycles, resume_count: int) -> JSONObject:
