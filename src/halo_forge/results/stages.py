@@ -103,7 +103,7 @@ def _numbers_from_paths(
             for result, match in zip(results, matches, strict=True)
             if match and match["number"]
         }
-        if len(dict(runs)) < len(runs):
+        if len(dict(runs)) < len(runs):  # a benchmark has several runs
             return [None] * len(results)
         return [None if match is None else int(match["number"] or 0) for match in matches]
 

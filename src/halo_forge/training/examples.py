@@ -104,7 +104,7 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
 
 
 def ignores_special_tokens(problem: Problem) -> bool:
-    """Whether the judge drops special tokens. A custom command or a SWE-bench instance reads the answer as it is."""
+    """Whether the judge drops special tokens. A custom command or a task for an agent reads the answer as it is."""
     return problem.custom is None and not problem.needs_agent
 
 
