@@ -92,8 +92,8 @@ class Row:
             if not isinstance(messages, list):  # such as the conversation's id
                 raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
             return self._conversation(messages)
-        elif "messages" in self._cells and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):  # an empty conversation
-            return self._conversation([])
+        elif self._cells.keys() & _CONVERSATIONS and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):
+            return self._conversation([])  # it is empty
         else:
             answer = self._answer()
             question = self._question(answer)

@@ -347,6 +347,12 @@ def test_a_table_may_have_both_pairs_and_conversations(file: Callable[..., str],
     assert shown(read(file(*rows))) == [("[u:q]", "a|"), ("[u:r]", "b|")]
 
 
+@pytest.mark.parametrize("column", ["messages", "conversations", "conversation"])
+def test_an_empty_conversation_is_not_taken_for_a_pair(file: Callable[..., str], column: str) -> None:
+    with pytest.raises(SampleFileError, match="no message is an answer"):
+        read(file({"id": "a", column: []}))
+
+
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
         read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
