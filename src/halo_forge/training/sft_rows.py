@@ -36,7 +36,7 @@ _CHATML_TURN = re.compile(  # a turn without its end token ends where the next o
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
 _SHORT_ANSWER = 20  # characters
 _INSIDE_WORD = re.compile(r"[\w.-]", re.ASCII)  # 4 is not the last word of 14, 0.4 or -4
-_PYTHON_MESSAGES = re.compile(r"\[\{(?=.*'role': 'user')(?=.*'content': ).*\}\]", re.DOTALL)  # pandas writes such CSV
+_PYTHON_MESSAGES = (("'role': 'user'", "'content': "), ("'from': 'human'", "'value': "))  # pandas writes such CSV
 
 NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
@@ -89,6 +89,7 @@ class Row:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
         elif names := self._present(_CONVERSATIONS):
             messages = parse_if_json(self._take(names[0]))
+            _refuse_python_syntax(messages, f"'{names[0]}'")
             if not isinstance(messages, list):  # such as the conversation's id
                 raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
             return self._conversation(messages)
@@ -103,8 +104,7 @@ class Row:
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
-        if isinstance(question, str) and _PYTHON_MESSAGES.fullmatch(question):
-            raise UnreadableRow("the prompt is a list of messages in Python's syntax; save the table as JSONL")
+        _refuse_python_syntax(question, "the prompt")
         if is_blank(question) or is_blank(answer):
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
@@ -221,6 +221,12 @@ def _with_parsed_messages(cell: Any) -> Any:
     """Parquet, as ``data export`` writes it, has a JSON text for each message if their keys differ."""
     items = list(map(parse_if_json, cell)) if isinstance(cell, list) else []
     return _as_messages(items) or cell
+
+
+def _refuse_python_syntax(cell: object, what: str) -> None:
+    is_list_of_objects = isinstance(cell, str) and cell.startswith("[{") and cell.endswith("}]")
+    if is_list_of_objects and any(role in str(cell) and text in str(cell) for role, text in _PYTHON_MESSAGES):
+        raise UnreadableRow(f"{what} is a list of messages in Python's syntax; save the table as JSONL")
 
 
 def _is_answered_in(text: str, answer: str) -> bool:

@@ -447,6 +447,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": calling(), "tools": "f"}, "'tools' must be a list"),
         ({"messages": calling(), "tools": TOOLS}, "the model's chat template ignores tools"),
         ({"messages": "q"}, "'messages' must be a list of messages"),
+        ({"conversations": "[{'from': 'human', 'value': 'q'}]"}, "'conversations' is a list of messages in Python's"),
         ({**PAIR, "conversation": 7}, "'conversation' must be a list of messages; to use other columns, give --"),
         ({"messages": calling(), "system": "s"}, "'messages[1]' has tool calls, and 'tools' is missing"),
         ({"messages": [MESSAGE, {"role": "assistant"}], "system": "s"}, "'messages[1].content' is missing"),
@@ -650,7 +651,7 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
 
     by_pandas = "[{'content': 'q', 'role': 'user'}]"
     by_datasets = "[{'role': 'system', 'content': 's'}\n {'role': 'user', 'content': 'q'}]"
-    for prompt in (by_pandas, by_datasets):
+    for prompt in (by_pandas, by_datasets, "[{'from': 'human', 'value': 'q'}]"):
         with pytest.raises(SampleFileError, match="a list of messages in Python's syntax"):
             examples(prompt, "[{'role': 'assistant', 'content': 'a'}]")
     for prompt in (f"{by_pandas} fails. Why?", "[{'role': 'user', 'name': 'Ann'}]"):
