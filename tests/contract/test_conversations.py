@@ -312,6 +312,15 @@ def test_thinking_that_is_empty_or_also_in_the_text_changes_nothing(
     assert read([{"messages": [question, reply | {THOUGHT: thought}]}], student(template), tmp_path) == without
 
 
+@pytest.mark.parametrize(("template", "blocks"), [("qwen3_5_nothink", 0), ("qwen3", 1), ("qwen2_5", 1)])
+def test_empty_thinking_is_not_learned_where_the_prompt_has_it(
+    student: Student, words: Any, tmp_path: Path, template: str, blocks: int
+) -> None:
+    text = "<|im_start|>user\nq<|im_end|>\n<|im_start|>assistant\n<think>\n\n</think>\n\na<|im_end|>\n"
+    encoded = read([{"text": text}], student(template), tmp_path)
+    assert learned(encoded, words) == ["<think>\n\n</think>\n\n" * blocks + "a<|im_end|>"]
+
+
 def test_a_prompt_in_the_models_own_template_gets_no_system_prompt(student: Student, tmp_path: Path) -> None:
     tokenizer = student("glm4_7")
     row = {"prompt": tokenizer.render_messages([{"role": "user", "content": "q"}], (), ""), "completion": "a"}

@@ -140,12 +140,23 @@ class _Encoder:
         if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
+        self._drop_repeated_empty_thinking()
         is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not tools
         if not self._tokenizer.has_template or (is_one_text and self._is_written_plainly(answers[0])):
             return [self._plain_example(position) for position in answers]
         sequences = list(self._sequences())
         self.remarks[Remark.SPLIT] += len(sequences) - 1
         return [self._tokenized(parts) for parts in sequences]
+
+    def _drop_repeated_empty_thinking(self) -> None:
+        """A template may end its prompt with an empty thinking block. An answer must not start with a second one."""
+        for position in self._conversation.answers:
+            message = self._messages[position]
+            text = _without_empty_thinking(message["content"])
+            if self._tokenizer.has_template and text != message["content"]:
+                prompt = self._render(self._messages[:position]).rstrip()
+                if any(prompt.endswith(marks.end) for marks in thinking.MARKS):
+                    self._messages[position] = message | {"content": text}
 
     def _is_written_plainly(self, position: int) -> bool:
         """Whether the template adds nothing to an answer, such as gpt-oss's channel. It may still strip indentation."""
