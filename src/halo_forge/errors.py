@@ -167,6 +167,12 @@ def first_line(error: BaseException) -> str:
     return " ".join(lines[:2]) if lines[0].endswith(":") else lines[0]
 
 
+def is_out_of_memory(error: BaseException) -> bool:
+    """Whether a library could not allocate memory. Most raise a plain `RuntimeError` for that."""
+    phrases = ("can't allocate memory", "out of memory", "bad_alloc")
+    return isinstance(error, MemoryError) or any(phrase in str(error) for phrase in phrases)
+
+
 def require_linux() -> None:
     """Raise `SandboxError` unless this system is Linux. Call this before importing the sandbox's modules."""
     if not sys.platform.startswith("linux"):

@@ -769,6 +769,12 @@ def by_process(base: Path) -> Train:
     return do
 
 
+@pytest.mark.nightly
+def test_main_memory_that_runs_out_is_named(by_process: Train) -> None:
+    with pytest.raises(TrainingError, match=r"^memory ran out while starting the trainer; free some memory"):
+        by_process(replace(SETTINGS, rank=2**50), EXAMPLES)
+
+
 def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RANK", "1")  # as a cluster sets it, for a machine
     place, watcher = by_process(SETTINGS, EXAMPLES)

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from halo_forge.errors import EngineError, TemplateRefused
+from halo_forge.errors import EngineError, TemplateRefused, is_out_of_memory
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request, ready_request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -28,8 +28,6 @@ from halo_forge.models.token_choice import apply_penalties, sample_tokens
 from halo_forge.types import FinishReason, PromptStyle
 
 _log = logging.getLogger(__name__)
-
-_OUT_OF_MEMORY = ("can't allocate memory", "out of memory", "bad_alloc")  # in the text of a RuntimeError
 
 
 class Slots(Protocol):
@@ -150,8 +148,7 @@ class _GenerationLoop:
                 if self._running:
                     self._step()
             except (RuntimeError, MemoryError) as error:
-                is_out_of_memory = isinstance(error, MemoryError) or any(text in str(error) for text in _OUT_OF_MEMORY)
-                if not is_out_of_memory:
+                if not is_out_of_memory(error):
                     raise
                 self._halve_slots(error)
             if not (self._running or self._finished or self._waiting):

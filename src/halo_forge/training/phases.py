@@ -169,8 +169,8 @@ class Trainer:
                     listener(Note(text))
                 case {"failed": reason}:
                     errors.append(reason)
-                case {"out_of_memory": _}:
-                    errors.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
+                case {"out_of_memory": memory}:
+                    errors.append(f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         try:
             with waiting(listener, stages[0]):

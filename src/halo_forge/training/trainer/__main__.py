@@ -15,7 +15,7 @@ import sys
 import warnings
 from pathlib import Path
 
-from halo_forge.errors import HaloForgeError, TrainingError, first_line
+from halo_forge.errors import HaloForgeError, TrainingError, first_line, is_out_of_memory
 from halo_forge.models.base import gc_paused
 from halo_forge.models.gpu_advice import triton_advice
 from halo_forge.training.job import Diverged, Job, check_figures, check_losses, prepare_environment
@@ -45,9 +45,12 @@ def main(path: str) -> int:
         report_progress(failed=str(error))
         return 1
     except torch.OutOfMemoryError:
-        report_progress(out_of_memory=True)
+        report_progress(out_of_memory="the GPU's memory")
         raise
     except Exception as error:  # may come from any of four libraries
+        if is_out_of_memory(error):
+            report_progress(out_of_memory="memory")
+            raise
         advice = triton_advice() if torch.cuda.is_available() else None
         why = f"{type(error).__name__}: {first_line(error)}"
         report_progress(failed=f"training failed: {why}" + ("" if advice is None else f"; {advice}"))
