@@ -288,6 +288,9 @@ class _Reader:
             tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt, record):
             tokens = self.tokenizer.encode_answer(prompt)
+            start = self.tokenizer.encode_messages(QUESTION, self.source.at(record))[0]
+            if tokens[0] != start and (with_bos := self.tokenizer.encode_text(prompt))[0] == start:
+                tokens = with_bos  # many scripts remove the template's BOS, because their trainer adds one
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
             if messages := chatml_messages(prompt + completion):

@@ -680,6 +680,27 @@ def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pyt
     assert shown(read(rows, BASE)) == [("^q", "a|"), ("^q", "a|"), ("^", "q|")]
 
 
+@pytest.mark.parametrize(("bos", "start"), [("^", "^"), ("^~", "^~"), ("^", "")])
+def test_a_prompt_in_the_models_own_template_starts_as_the_template_does(
+    file: Callable[..., str], bos: str, start: str
+) -> None:
+    class WithTemplate(Letters):
+        has_template = True
+
+        def encode_text(self, text: str) -> list[int]:
+            return self.encode_answer(bos + text)
+
+        def render_messages(self, messages: list[dict[str, str]], _tools: object, _whose: str) -> str:
+            return f"{start}[{messages[0]['content']}]>"
+
+        def encode_messages(self, messages: list[dict[str, str]], whose: str) -> list[int]:
+            return self.encode_answer(self.render_messages(messages, (), whose))
+
+    rows = file({**PAIR, "prompt": "[q]>"}, {**PAIR, "prompt": f"{start}[q]>"})
+    words = cast(PromptTokenizer, WithTemplate(PromptStyle.CHAT))
+    assert shown(read(rows, words)) == [(f"{start}[q]>", "a|")] * 2
+
+
 def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) -> None:
     prompt = "Write a function that adds up the even numbers of a list."
     data = read_data(file({"text": f"{prompt}\n\ndef f(x): ..."}), BASE, LONG, threading.Event())
