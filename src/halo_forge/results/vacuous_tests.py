@@ -23,15 +23,17 @@ def has_vacuous_test(tests: str) -> bool:
     if checks and all(map(_prints_comparison, checks)):
         return True
 
-    # A comparison may exist to raise an exception: in ``try`` and ``with``, or in a function for ``assertRaises``.
-    arguments = (argument for node in ast.walk(tree) if isinstance(node, ast.Call) for argument in node.args)
-    passed_names = {argument.id for argument in arguments if isinstance(argument, ast.Name)}
-    guarded: set[ast.AST] = set()
-    for node in ast.walk(tree):
+    # A comparison may exist to raise an exception: in ``try`` and ``with``, or in a function that is called there or
+    # passed to ``assertRaises``.
+    nodes = list(ast.walk(tree))
+    blocks = (node for node in nodes if isinstance(node, ast.Try | ast.TryStar | ast.With | ast.AsyncWith))
+    guarded = {node for block in blocks for node in ast.walk(block)}
+    uses = guarded.union(*(node.args for node in nodes if isinstance(node, ast.Call)))
+    guarded_names = {use.id for use in uses if isinstance(use, ast.Name)}
+    guarded_names |= {use.attr for use in uses if isinstance(use, ast.Attribute)}
+    for node in nodes:
         match node:
-            case ast.Try() | ast.TryStar() | ast.With() | ast.AsyncWith():
-                guarded.update(ast.walk(node))
-            case ast.FunctionDef(name=name) if name in passed_names:
+            case ast.FunctionDef(name=name) if name in guarded_names:
                 guarded.update(ast.walk(node))
             case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
                 return True

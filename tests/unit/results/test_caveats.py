@@ -208,6 +208,8 @@ def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
         ("async def test_a():\n    async with raises(TypeError):\n        f(1) < 2", False),
         ("try:\n    f(1) < 2\nexcept* TypeError:\n    pass", False),
         ("def test_a(self):\n    def less():\n        f(1) < 2\n    self.assertRaises(TypeError, less)", False),
+        ("def less():\n    f(1) < 2\nwith raises(TypeError):\n    less()", False),
+        ("def less(self):\n    f(1) < 2\ndef test_a(self):\n    self.assertRaises(TypeError, self.less)", False),
         ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
         ("from checks import *  # the tests are in that module", False),
     ],
