@@ -109,7 +109,8 @@ def _readable(files: Sequence[str]) -> dict[str, Result]:
     results = {}
     for file in files:
         with suppress(ResultFileError):
-            (results[file],) = load_results([file]).results
+            if loaded := load_results([file]).results:  # some files are skipped without an error
+                results[file] = loaded[0]
     return results
 
 

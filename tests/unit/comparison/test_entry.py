@@ -60,6 +60,12 @@ def test_a_single_result_is_compared_with_the_comparable_ones_below_it() -> None
     assert list(compare(["r/base.json"]).remarks) == notes
 
 
+def test_a_file_below_that_is_named_like_the_settings_of_a_run_is_left_out() -> None:
+    write("r/base", "r/runs/tuned")
+    Path("r/runs/first.run.json").write_text(Path("r/base.json").read_text())
+    assert gathered(["r/base.json"])[0] == ["base", "tuned"]
+
+
 def test_a_single_result_without_a_comparable_one_is_refused() -> None:
     advice = "name two result files or more, or a folder of them"
     assert refusal(gather, []) == f"no result to compare; {advice}"
