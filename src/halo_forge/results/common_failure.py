@@ -113,7 +113,8 @@ def _first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
     exceptions = (match[1] for match in _EXCEPTION.finditer(detail))
-    lines = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
+    traceback = detail.partition("Traceback (most recent call last):")[2]  # without what was printed before it
+    lines = (line for line in (traceback or detail).splitlines() if not _UNINFORMATIVE_LINE.match(line))
     headings = (match[0] for match in _ERROR_WITH_LIST.finditer(detail))
     return next(chain(exceptions, lines, headings), "").strip()[:_MAX_REASON_CHARS]
 

@@ -185,6 +185,7 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ("1 of 2 tests did not pass\ntests/a.py::test_{entry}: ", "KeyError: 1", "OSError: no"),
         ("1 of 2 tests did not pass, and none was run\n", "shop.Closed: no", "shop.Empty: sold out"),
         ("exit status 1\ndebug {line}\n", "ValueError", "json.decoder.JSONDecodeError: Extra data"),
+        ("a.py:1: FutureWarning: x\nTraceback (most recent call last):\n  f()\n", "socket.timeout: t", "_queue.Empty"),
         ("ImportError: x\n\nDuring handling of it, another exception occurred:\n\n", "KeyError: 1", "OSError: no"),
         ("a.h:1:2:   required from here\na.h:3:4: ", "error: no match", "error: too few arguments"),
         ("a.c:1:2: warning: unused variable\na.c:3:4: ", "error: no match", "error: too few arguments"),
