@@ -159,6 +159,8 @@ def run() -> int:
         if message.startswith("Usage: "):  # no arguments were given: the message is the whole help text
             typer.echo(message, err=True)
             return USER_ERROR_STATUS
+        if message.startswith("No such option") and error.ctx.info_name == "suite":  # its runs advise their options
+            message += "; the options of benchmark run belong in the suite's file"
         return _fail(f"{message} (see --help)", USER_ERROR_STATUS)
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
         discard_output()

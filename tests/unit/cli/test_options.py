@@ -183,5 +183,11 @@ def test_the_other_names_of_options(command: str, typed: str, meant: str) -> Non
     assert with_our_names(typed.split(), accepted) == meant.split()
 
 
+def test_a_suite_says_where_an_advised_option_of_a_run_belongs() -> None:
+    command = [sys.executable, "-c", "from halo_forge.cli.main import main; main()", "benchmark", "suite", "s.toml"]
+    ran = subprocess.run([*command, "--think-budget", "8192"], capture_output=True, text=True, check=False)
+    assert (ran.returncode, "belong in the suite's file" in ran.stderr) == (2, True)
+
+
 def test_keep_percent_gets_the_options_that_select_samples() -> None:
     assert "--per-problem" in str(CliRunner().invoke(app, ["raft", "train", "--keep-percent", "0.5"]).exception)
