@@ -100,6 +100,20 @@ def test_a_repair_that_only_breaks_lines_is_no_duplicate_of_its_failed_try(ran: 
     assert exported(ran, "lines.jsonl", "repair.json", "--format", "kto")["kept"] == {"accepted after feedback": 1}
 
 
+def test_repairs_that_may_copy_hidden_tests_get_a_warning(ran: CommandLine) -> None:
+    ran.write("echo.jsonl", ECHO)
+    ran.write("copier.jsonl", {"problem_id": "echo", "text": "1"}, {"problem_id": "echo", "text": "print(7)", "try": 2})
+    run = (*RUN[:3], "scripted:copier.jsonl", "-p", "echo.jsonl", "-n", "1", "--tries", "2", "-o", "copier.json")
+    export = ("data", "export", "copier.json", "-o", "copied.jsonl", "--overwrite")
+    ran(*run, "--feedback", "full")
+    assert "may copy the hidden tests" in ran(*export).err
+    assert "hidden tests" not in ran(*export, "--format", "pairs").err  # it has only first tries
+
+    ran(*run, "--feedback", "errors")
+    done = ran(*export)
+    assert (done.status, "hidden tests" in done.err) == (0, False)
+
+
 def test_only_takes_an_id_in_any_spelling(ran: CommandLine) -> None:
     (ran.directory / "ids.txt").write_text("ADD \nof another result\n")
     assert exported(ran, "only.jsonl", "run.json", "--only", "ids.txt")["kept"] == {"accepted": 2}

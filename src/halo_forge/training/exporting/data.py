@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from halo_forge.errors import UserError, option_of, pluralise, stop_if_cancelled
+from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.results.result_file import starts_like_result
@@ -23,7 +23,7 @@ from halo_forge.training.exporting.sources import exportable_problems, load_sour
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.training.forgeable import warn_of_passes_in_process, without_forgeable
-from halo_forge.types import TestStyle
+from halo_forge.types import Feedback, TestStyle
 from halo_forge.types.events import Listener, Note
 
 
@@ -68,6 +68,10 @@ def _rows_of_results(
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         what = f"{untested} of {len(problems)} problems have no tests"
         listener(Note(f"warning: {what}, so any answer that compiles passes"))
+    for result in (source.result for source in sources):
+        if result.feedback is Feedback.FULL and result.later_tries and spec.format != "pairs":
+            what = f"{quote_path(result.path)} was made with --feedback full, so its repairs may copy the hidden tests"
+            listener(Note(f"warning: {what}, which a model would learn; run it again with --feedback errors"))
     with open_index(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
