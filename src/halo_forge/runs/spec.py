@@ -50,6 +50,7 @@ from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSe
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
+MAX_SAMPLES = 1_000_000
 AGENT_MAX_TOKENS = 4096  # per reply, which may have to write a whole file
 ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
 GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SamplingSettings().max_tokens)  # both defaults of fill-in-the-middle
@@ -164,7 +165,7 @@ class ScoreSettings(JudgingSettings, frozen=True):
 class RunSettings(ScoreSettings, frozen=True):
     """The settings of a run that samples from a model."""
 
-    samples: Annotated[int | None, between(1, 1_000_000)] = None
+    samples: Annotated[int | None, between(1, MAX_SAMPLES)] = None
     tries: Annotated[int | None, between(1, MAX_TRIES)] = None
     feedback: Literal["errors", "full"] | None = None
     greedy: bool = False

@@ -15,7 +15,7 @@ from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_vali
 
 from halo_forge.errors import UserError, option_of, quote
 from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
-from halo_forge.runs.spec import RunSettings, StyleName
+from halo_forge.runs.spec import MAX_SAMPLES, RunSettings, StyleName
 from halo_forge.training.enums import DEFAULT_LAYERS, NOT_FOR_RAFT, Control, Keep, KeepMerged, Layers, References
 from halo_forge.training.held_out import TRAINING_SETS
 from halo_forge.training.job import DEFAULT_STEPS, SEED_LIMIT, TrainSettings
@@ -160,7 +160,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     cycles: _Count = 2
     samples: _Count = 8
-    train_samples: _Count = 8
+    train_samples: Annotated[_Count, _must(lambda count: count <= MAX_SAMPLES, f"give at most {MAX_SAMPLES}")] = 8
     temperature: _Temperature = 0.7
     train_temperature: _Temperature = 0.8
     top_p: float = 0.95  # stored plans include top_p and max_tokens even if the user did not set them
