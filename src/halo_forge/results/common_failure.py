@@ -95,7 +95,7 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the edit cannot be applied", "see in a few samples whether they name the files as asked"
     if outcome is Outcome.OUTPUT_LIMIT:
         yield "the program printed too much", "see in a few samples what they print"
-    line = _first_reason(verdict.detail)
+    line = first_reason(verdict.detail)
     if line.startswith("ModuleNotFoundError") and problem.has_all_packages:
         return
     if outcome is Outcome.WRONG_ANSWER and not line.startswith("NameError"):  # a NameError: the function is missing
@@ -109,7 +109,7 @@ def _more(key: str, own_limit: float | None) -> str:
     return f"give more with {option_of(key)}" if own_limit is None else f"raise the problems' own {key}"
 
 
-def _first_reason(detail: str) -> str:
+def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
     exceptions = (match[1] for match in _EXCEPTION.finditer(detail))

@@ -14,6 +14,7 @@ from pathlib import Path
 from halo_forge._util.files import stem
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import StoreError, UserError, quote_path
+from halo_forge.results.common_failure import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.spec import RunSpec
@@ -210,8 +211,10 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
 
     ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
     """
-    first_line = verdict.detail.splitlines()[0] if verdict.detail else ""
-    reason = without_home(first_line)[:_MAX_REASON_CHARS]
+    detail = without_home(verdict.detail)
+    if verdict.outcome in (Outcome.COMPILE_ERROR, Outcome.RUNTIME_ERROR):  # their first line often says only where
+        detail = first_reason(detail) or detail
+    reason = detail.splitlines()[0][:_MAX_REASON_CHARS] if detail else ""
     match verdict.outcome:
         case Outcome.ACCEPTED:
             result = "passed"

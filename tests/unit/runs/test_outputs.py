@@ -134,6 +134,9 @@ def test_the_results_of_each_sample_replace_only_their_like() -> None:
         (Outcome.TIME_LIMIT, "x", "timed out", False),
         (Outcome.JUDGE_ERROR, "first\nsecond", "not judged: first", None),
         (Outcome.NO_CODE, "", "failed: no_code", False),
+        (Outcome.COMPILE_ERROR, "In function 'f':\na.c:1:9: error", "failed: compile_error: a.c:1:9: error", False),
+        (Outcome.RUNTIME_ERROR, "exit status 1\nTraceback:\nKeyError: 1", "failed: runtime_error: KeyError: 1", False),
+        (Outcome.RUNTIME_ERROR, "exit status 3", "failed: runtime_error: exit status 3", False),
         (Outcome.WRONG_ANSWER, "x" * 201, f"failed: wrong_answer: {'x' * 200}", False),
     ],
 )
