@@ -92,7 +92,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
 def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
     path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
-    files = (path.removesuffix(".json") + _SAMPLES, path)  # the result may have been read from "x.samples.jsonl.gz"
+    results = (path, os.path.realpath(path))  # `path` may be a link such as "latest.json", or "x.samples.jsonl.gz"
+    files = (*(name.removesuffix(".json") + _SAMPLES for name in results), path)
     return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
 
 

@@ -69,6 +69,11 @@ def test_a_file_of_samples_is_judged_again_itself(stored: str, name: str) -> Non
     assert f"score {name} --prompts SET --output x-rejudged.json`" in how_to_judge_again(result(0, path=name), [])
 
 
+def test_the_samples_of_a_linked_result_are_found_beside_its_target(stored: str) -> None:
+    Path("latest.json").symlink_to(stored)
+    assert "my run.samples.jsonl' --prompts SET" in how_to_judge_again(result(0, path="latest.json"), [])
+
+
 def test_the_command_names_the_results_own_problems(stored: str) -> None:
     old, other = result(0, path=stored, prompts="own.jsonl"), result(NOW, prompts="other.jsonl")
     assert "--prompts own.jsonl " in how_to_judge_again(old, [other, old])
