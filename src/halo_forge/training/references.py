@@ -29,9 +29,10 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
         return None
 
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
+    is_only_body = program.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
         text = _chat_answer(problem, program, form)
-    elif form is SampleForm.COMPLETION and program.startswith(problem.prompt):
+    elif form is SampleForm.COMPLETION and (program.startswith(problem.prompt) or is_only_body):
         text = program.removeprefix(problem.prompt)
     elif form is not SampleForm.COMPLETION and "```" not in program:  # the prompt has opened a code block
         text = program.rstrip()

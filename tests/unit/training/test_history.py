@@ -196,6 +196,17 @@ def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: s
     assert extract_program(one, answer) == prompt + body
 
 
+@pytest.mark.parametrize(
+    ("solution", "text"),
+    [("    return 1\n", "    return 1\n"), ("\n\treturn 1", "\n\treturn 1"), ("\ndef f(): return 1", None)],
+)
+def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, text: str | None) -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    one = Problem("p", "def f():\n", Language.PYTHON, solution=solution, prompt_is_code=True)
+    answer = as_answer(one, tokenizer)
+    assert (answer and answer.text) == text
+
+
 @pytest.mark.slow
 def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
     demo, events = load_problems("demo-train", 1), list[Event]()
