@@ -286,8 +286,9 @@ def _must_match(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
 
 def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
     """Paths of settings that may differ: sampling settings, an agent's settings and tool versions."""
+    prefixes = {("sampling",): "", _AGENT: "the agent's "}  # tools and packages keep their names as they are
     return {
-        (*group, name): ("the agent's " if group == _AGENT else "") + name.replace("_", " ")
+        (*group, name): prefixes[group] + name.replace("_", " ") if group in prefixes else name
         for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
         for name in as_object(result.setting(*group))

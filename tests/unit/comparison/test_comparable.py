@@ -106,6 +106,12 @@ def test_programs_have_to_have_the_same_packages() -> None:
     assert remarks([result("a", PAIRS, newer), result("b", PAIRS, older)]) == ["numpy: 2.5 in a.json, 2.4 in b.json"]
 
 
+@pytest.mark.parametrize(("group", "name"), [("tools", "x86_64-w64-mingw32-g++"), ("packages", "typing_extensions")])
+def test_a_tool_or_a_package_keeps_its_name(group: str, name: str) -> None:
+    a, b = (with_setting(group, None, {name: version}) for version in ("12", "13"))
+    assert remarks([result("a", PAIRS, a), result("b", PAIRS, b)]) == [f"{name}: 12 in a.json, 13 in b.json"]
+
+
 def test_numbers_are_equal_by_value() -> None:
     assert obstacles([result("a", PAIRS), result("b", PAIRS, with_setting("limits", "cpu_s", 5))]) == []
 
