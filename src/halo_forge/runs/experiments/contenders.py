@@ -182,10 +182,10 @@ class StoredResult:
         if not shared:
             raise UserError(f"{path} has none of these problems; give the --prompts that it was measured on")
         for problem, count in shared:
-            if count.hash not in (None, problem.hash):
+            if count.hash not in (None, problem.hash):  # a verifier may set its language, or remove its tests
                 raise UserError(
-                    f"{path} has another problem under the id {quote(problem.id)}; give the --prompts that it was "
-                    "measured on, or its model"
+                    f"{path} has another problem under the id {quote(problem.id)}; give the --prompts and the "
+                    "--verifier that it was measured with, or its model"
                 )
         return [replace(problem, group=count.group or problem.group) for problem, count in shared]
 

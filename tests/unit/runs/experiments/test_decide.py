@@ -594,7 +594,8 @@ def test_a_stored_result_has_to_be_of_these_problems() -> None:
     assert refusal(shared, None).startswith("x.json holds totals only")
     assert refusal(shared, {"z": {"n": 1, "c": 1}}) == f"x.json has none of these problems; {advice}"
     assert refusal(shared, {"a": {"n": 1, "c": 1, "hash": b.hash}}) == (
-        f"x.json has another problem under the id 'a'; {advice}, or its model"
+        "x.json has another problem under the id 'a'; give the --prompts and the --verifier that it was measured with, "
+        "or its model"
     )
 
 
