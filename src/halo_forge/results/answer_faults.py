@@ -13,6 +13,7 @@ from enum import StrEnum
 
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
+from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
 from halo_forge.models.messages import as_object
 from halo_forge.results.revisions import prompt_revision_of
@@ -197,7 +198,8 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return penalty if is_completion else f"if this is a base model, give {completion}; else {penalty}"
     # For the other faults, suspect the prompt's wording first, then its style.
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and is_completion)
-    if depends_on_wording and protocol is not None:
+    has_no_chat = protocol in PROTOCOLS and PROTOCOLS[protocol].prompt_style is PromptStyle.COMPLETION
+    if has_no_chat or (depends_on_wording and protocol is not None):
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"

@@ -138,6 +138,12 @@ def test_a_protocol_does_not_judge_the_code_block_of_a_completion(run: dict[str,
     assert ("code blocks were judged" in caveat.what) is not bool(run)
 
 
+@pytest.mark.parametrize(("protocol", "advice"), [("bigcode", "without that option"), ("evalplus", "style chat")])
+def test_a_chat_is_advised_only_if_the_protocol_extracts_its_code(protocol: str, advice: str) -> None:
+    run = {"model": {"prompt_style": "completion"}, "sampling": {}, "protocol": {"name": protocol}}
+    assert advice in remedy(AnswerFault.CHAT_AS_COMPLETION, Result(pass_at_k={}, run=run))
+
+
 def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
     loops = [judged(LOOP, index, **CUT) for index in range(5)]
     ended = judged("    return 0\nThe function", 5, **CUT, **COMPLETION)
