@@ -294,7 +294,9 @@ def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(
     assert "pass after 2 tries" in of_suite
     assert "compare these results with --tries 2" in of_suite
     decide = ("benchmark", "decide", "-m", models[0], "-m", models[1], "-p", "problems.jsonl", "--max-samples", "1")
-    assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two(*decide, "--tries", "2").out
+    decided = two(*decide, "--tries", "2").out
+    assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in decided
+    assert decided.rstrip().endswith("docile.json --tries 2")  # the next command compares the same rates
 
 
 def test_solved_counts_all_tries_and_names_the_first(two: CommandLine) -> None:

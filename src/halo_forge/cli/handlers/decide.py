@@ -26,5 +26,6 @@ def decide_between(options: DecideOptions) -> int:
     console.print(render(decision), crop=False)
     console.print()
     console.print(f"decision {Path(paths[0]).with_name(DECISION_FILE)}", soft_wrap=True)
-    suggest(console, "see where they differ", f"{program()} benchmark compare {shlex.join(paths)}")
+    tries = f" --tries {settings.max_tries}" if settings.max_tries > 1 else ""
+    suggest(console, "see where they differ", f"{program()} benchmark compare {shlex.join(paths)}{tries}")
     return decision.outcome.exit_status
