@@ -127,6 +127,8 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(ModelError, match=r"llama-quantize, which is not on the PATH; install it .*conda-forge"):
         export(model, tmp_path / "out")
+    with pytest.raises(ModelError, match=r"^this export needs .* or give --quantization Q8_0 and no --imatrix$"):
+        export(model, tmp_path / "out", quantization="Q8_0", imatrix=model / "config.json")
     small_model("window", small_directory, tmp_path / "mistral", num_hidden_layers=1)
     with pytest.raises(ModelError, match=r"mistral model.*convert_hf_to_gguf.py; run: git clone"):
         export(tmp_path / "mistral", tmp_path / "out", quantization="f16")

@@ -84,9 +84,9 @@ class LlamaCppTools:
         path = self._find(QUANTIZER, os.X_OK)
         if path is None:
             raise ModelError(
-                f"this type needs llama.cpp's {QUANTIZER}, which is not on the PATH; install it (brew install "
+                f"this export needs llama.cpp's {QUANTIZER}, which is not on the PATH; install it (brew install "
                 "llama.cpp, conda install -c conda-forge llama.cpp, or a release of github.com/ggml-org/llama.cpp with "
-                "--llama-cpp DIR), or give --quantization Q8_0"
+                "--llama-cpp DIR), or give --quantization Q8_0 and no --imatrix"
             )
         return path
 
