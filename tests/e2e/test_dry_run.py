@@ -166,10 +166,12 @@ def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandL
 
 def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ready.directory)
+    ready.write("samples.jsonl", {"task_id": "p0", "solution": "print(0)"})
     before = files(ready)
     plan = hf.run(lambda messages: pytest.fail("the model was asked"), PROBLEMS, samples=2, dry_run=True)
     assert (plan.runs[0].samples, plan.completion_tokens) == (16, None)
     assert "16 samples" in repr(plan)
+    assert hf.score("samples.jsonl", PROBLEMS, dry_run=True).runs[0].samples == 1
     assert len(hf.decide("scripted:a.jsonl", "scripted:b.jsonl", PROBLEMS, dry_run=True).runs) == 2
     assert isinstance(hf.suite({"models": ["scripted:a.jsonl"], "benchmarks": ["set.jsonl"]}, dry_run=True), hf.DryRun)
     assert files(ready) == before

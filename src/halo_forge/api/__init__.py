@@ -66,23 +66,20 @@ def run(
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
         resume_hint = f"make the call with model_name={settings['model_name']!r}"
-    if dry_run:
-        # A dry run never calls the function, which may not be picklable. So any callable, here `str`, can replace it.
-        fields = {"model": str if callable(model) else model, "prompts": prompts, **settings}
-        plan: DryRun = _call_task("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
-        return plan
-    return _execute_run(resume_hint, model=model, prompts=prompts, **settings)
+    if dry_run and callable(model):
+        model = str  # a dry run never calls the function, which may not be picklable, so any callable can replace it
+    return _execute_run(resume_hint, dry_run, model=model, prompts=prompts, **settings)
 
 
 @signatures.like_score(ScoreSettings)
-def score(samples: PathLike, prompts: Prompts, **settings: Any) -> Result:
+def score(samples: PathLike, prompts: Prompts, *, dry_run: bool = False, **settings: Any) -> Result | DryRun:
     """Judge the samples in a file or folder, and write the result.
 
     The keywords are the options of ``halo-forge benchmark score``. See `run` for the rest.
     """
     if not isinstance(samples, str | os.PathLike):
         raise UserError(f"samples is a {type(samples).__name__}; give a file or a folder of samples")
-    return _execute_run(_RESUME_HINT, samples_file=samples, prompts=prompts, **settings)
+    return _execute_run(_RESUME_HINT, dry_run, samples_file=samples, prompts=prompts, **settings)
 
 
 def compare(
@@ -277,7 +274,10 @@ def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) 
         return call_in_child(task, spec_type(**without_none(**fields)), listener, threading.Event())
 
 
-def _execute_run(resume_hint: str, /, **fields: Any) -> Result:
+def _execute_run(resume_hint: str, dry_run: bool, /, **fields: Any) -> Result | DryRun:
+    if dry_run:
+        plan: DryRun = _call_task("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
+        return plan
     with _reword_errors(), _open_listener(resume_hint) as listener:
         return execute_in_child(RunSpec(**without_none(**fields)), listener, threading.Event())
 

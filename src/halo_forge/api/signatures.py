@@ -47,6 +47,11 @@ class _RunFunction(Protocol[_Keywords]):
 
 
 class _ScoreFunction(Protocol[_Keywords]):
+    @overload
+    def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
+        self, samples: PathLike, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
+    ) -> DryRun: ...
+    @overload
     def __call__(
         self, samples: PathLike, prompts: Prompts, *_: _Keywords.args, **settings: _Keywords.kwargs
     ) -> Result: ...
