@@ -63,7 +63,7 @@ import transformers
 from safetensors.torch import load_file, save_file
 
 from halo_forge.models.transformers.engine import TransformersEngine
-from halo_forge.training.trainer import layers
+from halo_forge.training.trainer import activations, layers
 from halo_forge.training.trainer import lora_trainer as train
 from support.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
 
@@ -652,6 +652,18 @@ def test_activations_are_computed_again_only_if_memory_is_short(finished: Job, m
     trained(tight)
     assert [read_figures(one.place / FIGURES).checkpointing for one in (finished, tight)] == [False, True]
     assert losses(tight) == pytest.approx(losses(finished), rel=1e-4)
+
+
+@pytest.mark.parametrize(("kind", "key"), [("gpt2", "attn_pdrop"), ("starcoder2", "attention_dropout")])
+@pytest.mark.parametrize("dropout", [0.0, 0.1])
+def test_the_memory_of_attention_with_dropout_is_counted(kind: str, key: str, dropout: float) -> None:
+    sizes = {"vocab_size": 1000, "hidden_size": 32, "intermediate_size": 32, "num_hidden_layers": 2}
+    heads = {"num_attention_heads": 4, "num_key_value_heads": 4}
+    config = transformers.AutoConfig.for_model(kind, **sizes, **heads, **{key: dropout})
+    model = transformers.AutoModelForCausalLM.from_config(config)
+    saved = activations._saved_tensor_bytes(model.train(), 1000)
+    assert (saved > 50_000_000) == bool(dropout)
+    assert activations.needs_checkpointing(model.eval(), 1, 1000, 100_000_000) == bool(dropout)
 
 
 def test_a_checkpoint_counts_with_another_minimum_of_steps_but_not_with_other_adapters(base: Path) -> None:

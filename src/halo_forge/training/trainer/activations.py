@@ -23,7 +23,9 @@ def needs_checkpointing(model: Any, sequences: int, length: int, free_bytes: int
     config = model.config.get_text_config()
     needed = OPTIMISER_COPIES * sum(weights.nbytes for weights in model.parameters() if weights.requires_grad)
     needed += loss_bytes(sequences * length, config.vocab_size)
-    if config._attn_implementation == "eager":  # it saves two float32 attention matrices per head
+    has_dropout = getattr(config, "attention_dropout", 0) or getattr(config, "attn_pdrop", 0)
+    # Attention saves two float32 matrices per head unless it is fused. The CPU's fused kernel has no dropout.
+    if config._attn_implementation == "eager" or (has_dropout and model.device.type == "cpu"):
         heads = getattr(config, "num_attention_heads", 0)  # Mamba has none
         needed += 8 * sequences * config.num_hidden_layers * heads * length**2
     # PEFT adds an adapter to a copy of the experts. If those copies do not fit, even the measurement would not.
