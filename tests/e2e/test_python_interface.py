@@ -181,8 +181,8 @@ def is_running(process: psutil.Process) -> bool:
     [
         (MODEL, "problems.jsonl", {"top_p": 2}, "top_p 2 is out of range"),
         (MODEL, "problems.jsonl", {"max_token": 2}, "there is no setting 'max_token' (did you mean 'max_tokens'?)"),
-        (MODEL, PROBLEMS[0], {}, "prompts is a dict; give a name, a file, or a list of dicts"),
-        (MODEL, ["Write add."], {}, "prompts: item 1 is a str"),
+        (MODEL, PROBLEMS[0], {}, "prompts has the type dict; give a name, a file, or a list of dicts"),
+        (MODEL, ["Write add."], {}, "prompts: item 1 has the type str"),
         (MODEL, [PROBLEMS[0], {"id": "x"}], {}, "item 2"),
         (str, PROBLEMS, {"temperature": 0.2}, "temperature cannot be applied to a model that is a function"),
         (asyncio.sleep, PROBLEMS, {}, "the model's function is async"),
@@ -196,7 +196,7 @@ def test_a_mistake_names_its_keyword(model: Any, prompts: Any, settings: dict[st
 
 def test_mistakes_in_the_arguments_of_score_and_compare() -> None:
     wrong: Any = [{"task_id": "p0", "completion": RIGHT}]
-    with pytest.raises(hf.UserError, match="samples is a list; give a file"):
+    with pytest.raises(hf.UserError, match="samples has the type list; give a file"):
         hf.score(wrong, PROBLEMS)
     wrong = "3"
     with pytest.raises(hf.UserError, match="margin '3' is no number"):

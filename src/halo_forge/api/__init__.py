@@ -78,7 +78,7 @@ def score(samples: PathLike, prompts: Prompts, *, dry_run: bool = False, **setti
     The keywords are the options of ``halo-forge benchmark score``. See `run` for the rest.
     """
     if not isinstance(samples, str | os.PathLike):
-        raise UserError(f"samples is a {type(samples).__name__}; give a file or a folder of samples")
+        raise UserError(f"samples has the type {type(samples).__name__}; give a file or a folder of samples")
     return _execute_run(_RESUME_HINT, dry_run, samples_file=samples, prompts=prompts, **settings)
 
 
@@ -114,7 +114,7 @@ def compare(
         sources += argument if isinstance(argument, list | tuple) else [argument]
     for source in sources if baseline is None else [*sources, baseline]:
         if not isinstance(source, Result | str | os.PathLike):
-            raise UserError(f"a {type(source).__name__} is not a result; give what run or score returned, or its file")
+            raise UserError(f"{type(source).__name__} is not a result; give what run or score returned, or its file")
     with _reword_errors():
         ks, extra_metrics = parse_ks(k), parse_metrics(metrics)
         return comparison.compare(

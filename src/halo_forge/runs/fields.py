@@ -137,13 +137,13 @@ def path_or_rows(value: Any) -> Any:
     elif hasattr(value, "features"):  # a Hugging Face data set is an Arrow table, and is read like the file of one
         value = map(without_null, value)
     if isinstance(value, Mapping) or not isinstance(value, Iterable):
-        raise UserError(f"--prompts is a {type(value).__name__}; give a name, a file, or a list of dicts")
+        raise UserError(f"--prompts has the type {type(value).__name__}; give a name, a file, or a list of dicts")
     return tuple(_json_row(number, row) for number, row in enumerate(value, 1))
 
 
 def _json_row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
-        raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
+        raise UserError(f"--prompts: item {number} has the type {type(row).__name__}; give a dict, with a 'prompt'")
     try:
         cells = json.loads(json.dumps(dict(row), default=_as_json_value))
     except (TypeError, ValueError, RecursionError) as error:

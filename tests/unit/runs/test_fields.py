@@ -110,9 +110,9 @@ def test_a_range_includes_its_ends() -> None:
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
-        ({"prompts": {"a": 1}}, "--prompts is a dict; give a name, a file, or a list of dicts"),
-        ({"prompts": 1}, "--prompts is a int;"),
-        ({"prompts": [{}, "x"]}, "--prompts: item 2 is a str; give a dict, with a 'prompt'"),
+        ({"prompts": {"a": 1}}, "--prompts has the type dict; give a name, a file, or a list of dicts"),
+        ({"prompts": 1}, "--prompts has the type int;"),
+        ({"prompts": [{}, "x"]}, "--prompts: item 2 has the type str; give a dict, with a 'prompt'"),
         ({"prompts": [{"a": {1}}]}, "--prompts: item 1 cannot be written as JSON: it has a value of type set"),
         ({"only": 1}, "--only 1: give the path of a file with one id on each line"),
         ({"k": "2,0"}, "--k 0: k counts samples, so it starts at 1"),
