@@ -23,23 +23,29 @@ def has_vacuous_test(tests: str) -> bool:
     if checks and all(map(_prints_comparison, checks)):
         return True
 
-    # A comparison may exist to raise an exception: in ``try`` and ``with``, or in a function that is called there or
-    # passed to ``assertRaises``.
     nodes = list(ast.walk(tree))
-    blocks = (node for node in nodes if isinstance(node, ast.Try | ast.TryStar | ast.With | ast.AsyncWith))
-    guarded = {node for block in blocks for node in ast.walk(block)}
-    uses = guarded.union(*(node.args for node in nodes if isinstance(node, ast.Call)))
-    guarded_names = {use.id for use in uses if isinstance(use, ast.Name)}
-    guarded_names |= {use.attr for use in uses if isinstance(use, ast.Attribute)}
+    guarded = _may_raise_on_purpose(nodes)
     for node in nodes:
         match node:
-            case ast.FunctionDef(name=name) if name in guarded_names:
-                guarded.update(ast.walk(node))
             case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
                 return True
             case ast.Expr(value=ast.Compare()) if node not in guarded:  # f(1) == 2
                 return True
     return False
+
+
+def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
+    """The code in ``try`` and ``with``, in functions that are passed on (to ``assertRaises``), and what it calls."""
+    callees = {node.func for node in nodes if isinstance(node, ast.Call)}
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef)]
+    kinds = ast.Try | ast.TryStar | ast.With | ast.AsyncWith | ast.Name | ast.Attribute
+    roots: list[ast.AST] = [node for node in nodes if isinstance(node, kinds) and node not in callees]
+    guarded: set[ast.AST] = set()
+    while new := {node for root in roots for node in ast.walk(root)} - guarded:
+        guarded |= new
+        names = {getattr(node, "id", None) or getattr(node, "attr", None) for node in new}
+        roots = [function for function in functions if function.name in names]
+    return guarded
 
 
 def _prints_comparison(node: ast.stmt) -> bool:
