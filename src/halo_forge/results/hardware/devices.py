@@ -149,7 +149,7 @@ def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, fl
     why = "the run was killed, or measuring failed"
     if all(completions):
         why = "a driver took long to answer, or the clock was set"
-    return f"{missing_s[worst]:.1f} of {work_s[worst]:.1f} s of session {worst} were not measured; {why}"
+    return f"{round(missing_s[worst], 3)} of {round(work_s[worst], 3)} s of session {worst} were not measured; {why}"
 
 
 def chart_columns(sessions: Sequence[Session]) -> dict[str, _Column | None]:

@@ -235,6 +235,11 @@ def test_killed_session_lacks_its_end() -> None:
     assert "the run was killed" in much.reasons["gpu_energy_wh"]
 
 
+def test_gap_of_a_short_run_is_not_rounded_to_nothing() -> None:
+    short = hardware(looked_at([steady()], range(3)), spans=PhaseSpans({}, {0: (BEGAN, BEGAN + 2.04)}))
+    assert "0.04 of 2.04 s of session 0 were not measured" in short.reasons["gpu_energy_wh"]
+
+
 def test_a_gap_is_weighed_against_all_sessions() -> None:
     killed = replace(looked_at([steady()], range(11)), complete=False)
     resumed = looked_at([steady()], range(101), 1, BEGAN + 500)
