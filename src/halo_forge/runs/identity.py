@@ -22,7 +22,7 @@ from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note
-from halo_forge.verifiers.config import read_record
+from halo_forge.verifiers.config import CSHARP_COMPILERS, read_record
 
 FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
 _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
@@ -155,14 +155,17 @@ def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
     """The differences in the settings that decide verdicts, which include the packages of Python's environment.
 
     Only tools that both sides list are compared, because a tool that one side lacks judged none of that side's
-    programs.
+    programs. The exception is a compiler that has replaced another one.
     """
+    stored_tools, requested_tools = (as_object(run.get("tools")).keys() for run in (stored, requested))
+    compared = stored_tools & requested_tools
+    if stored_tools & CSHARP_COMPILERS and requested_tools & CSHARP_COMPILERS:
+        compared |= CSHARP_COMPILERS
+
     stored_record, requested_record = read_record(stored), read_record(requested)
     for record, run in ((stored_record, stored), (requested_record, requested)):
         record["sandbox"] = {"tier": comparable_tier(as_object(run.get("sandbox")).get("tier"))}
-    tools = as_object(stored.get("tools"))
-    stored_record["tools"] = {name: version for name, version in tools.items() if name in requested["tools"]}
-    requested_record["tools"] = {name: requested["tools"][name] for name in stored_record["tools"]}
+        record["tools"] = {name: version for name, version in as_object(run.get("tools")).items() if name in compared}
     packages = differences(as_object(stored.get("packages")), as_object(requested.get("packages")))
     if len(packages) > _MAX_PACKAGES_SHOWN:
         packages = [f"{len(packages)} packages of Python, such as {packages[0]}"]

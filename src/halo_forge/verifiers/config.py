@@ -14,6 +14,7 @@ from halo_forge.types import JSONObject, Limits
 
 # Every release stores these settings. Others are stored only if not at their default, so that older runs still match.
 ALWAYS_RECORDED = ("verifier", "limits", "compile_flags")
+CSHARP_COMPILERS = frozenset({"csc", "mcs"})  # a run uses the one that is installed, so either may replace the other
 
 
 @dataclass(frozen=True, kw_only=True)
