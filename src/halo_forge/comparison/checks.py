@@ -18,7 +18,7 @@ from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
-from halo_forge.verifiers.config import ALWAYS_RECORDED, DEFAULTS
+from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS
 
 _MAX_TOKENS = ("sampling", "max_tokens")
 _AGENT = ("sampling", "agent")
@@ -309,6 +309,8 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
     """The value of a setting that a result lacks. Newer settings are omitted when they have their defaults."""
+    if path[-1] in CSHARP_COMPILERS and as_object(result.setting(*path[:-1])).keys() & CSHARP_COMPILERS:
+        return "not used"
     if "halo_forge" not in result.run:  # the file does not say which version wrote it, so nothing is implied
         return _UNKNOWN
     match path:

@@ -112,6 +112,13 @@ def test_a_tool_or_a_package_keeps_its_name(group: str, name: str) -> None:
     assert remarks([result("a", PAIRS, a), result("b", PAIRS, b)]) == [f"{name}: 12 in a.json, 13 in b.json"]
 
 
+def test_another_csharp_compiler_is_noted() -> None:
+    a, b, c = (result(name, PAIRS, with_setting("tools", None, {name: "1"})) for name in ("mcs", "csc", "gcc"))
+    notes = ["mcs: 1 in mcs.json, not used in csc.json", "csc: not used in mcs.json, 1 in csc.json"]
+    assert remarks([a, b]) == setting_differences([a, b]) == notes
+    assert remarks([a, c]) == []
+
+
 def test_numbers_are_equal_by_value() -> None:
     assert obstacles([result("a", PAIRS), result("b", PAIRS, with_setting("limits", "cpu_s", 5))]) == []
 
