@@ -561,10 +561,10 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return "allow more with --think-budget"
-    if not run.problems:  # their limits are not known for later tries and unfinished runs
+    has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in affected.problems}
+    if len(has_own_limit) != 1:  # they differ, or they are not known, as for later tries and unfinished runs
         return "allow more with --max-tokens, or with a problem's own max_tokens if it has one"
-    has_own_limit = any(problem.sampling.max_tokens for problem in run.problems if problem.id in affected.problems)
-    return "raise the problems' own max_tokens" if has_own_limit else "allow more with --max-tokens"
+    return "raise the problems' own max_tokens" if all(has_own_limit) else "allow more with --max-tokens"
 
 
 def _ids(ids: Sequence[str]) -> str:

@@ -469,6 +469,13 @@ def test_no_option_is_advised_against_a_problems_own_limit(
     assert f"raise the problems' own {key}" in str(caveat)
 
 
+def test_both_token_limits_are_named_if_only_some_problems_have_their_own() -> None:
+    problems = [replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=8)), *PROBLEMS[1:]]
+    cut = all_right(outcome=Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
+    (caveat,) = result(cut, problems, temperature=0).caveats
+    assert caveat.advice == "allow more with --max-tokens, or with a problem's own max_tokens if it has one"
+
+
 def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=8))
     problems, first = ProblemSet("p", "here", (problem,)), judged(problem, 0, Outcome.WRONG_ANSWER)
