@@ -108,7 +108,8 @@ def next_steps(
             output = _sibling_result(result, f"think-{new_budget}")
             options = {"--think-budget": str(new_budget), "--output": output}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", rerun(options)
-        cut_samples = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind == "cut_off")
+        helped = (caveat for caveat in result.caveats if "--max-tokens" in caveat.advice)  # not at a problem's limit
+        cut_samples = sum(caveat.samples or 0 for caveat in helped if caveat.kind == "cut_off")
         if cut_samples > _CUT_THRESHOLD * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result, f"tokens-{2 * limit}")}
             yield "let it write more", rerun(options)

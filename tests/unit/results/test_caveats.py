@@ -11,7 +11,7 @@ from rich.console import Console
 from halo_forge.comparison.resources import RESOURCES
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.agent_text import effort_lines
-from halo_forge.report.terminal import render
+from halo_forge.report.terminal import next_steps, render
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -474,6 +474,15 @@ def test_both_token_limits_are_named_if_only_some_problems_have_their_own() -> N
     cut = all_right(outcome=Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
     (caveat,) = result(cut, problems, temperature=0).caveats
     assert caveat.advice == "allow more with --max-tokens, or with a problem's own max_tokens if it has one"
+
+
+@pytest.mark.parametrize(("own_limit", "is_suggested"), [(None, True), (8, False)])
+def test_a_higher_token_limit_is_the_next_step_only_if_it_applies(own_limit: int | None, is_suggested: bool) -> None:
+    problems = [replace(problem, sampling=SamplingOverrides(max_tokens=own_limit)) for problem in PROBLEMS]
+    cut = all_right(outcome=Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
+    found = result(cut, problems, max_tokens=512)
+    found = found.model_copy(update={"path": "r.json", "run": found.run | {"samples": 2}})
+    assert ("let it write more" in dict(next_steps(found, "halo-forge", str, has_page=True))) is is_suggested
 
 
 def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
