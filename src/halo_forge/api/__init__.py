@@ -10,6 +10,7 @@ import secrets
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from halo_forge.api import signatures
@@ -196,9 +197,9 @@ def suite(
     from halo_forge.runs.experiments.suite_file import read_suite
 
     with _reword_errors(), _open_listener() as listener:
-        loaded_suite = read_suite(file).with_outputs(output, html)
+        loaded_suite = replace(read_suite(file).with_outputs(output, html), fresh=fresh, rejudge=rejudge)
         function = plan_suite if dry_run else run_suite
-        return function(loaded_suite, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
+        return function(loaded_suite, listener, threading.Event())
 
 
 @signatures.like_full(FullSettings)

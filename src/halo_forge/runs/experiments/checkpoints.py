@@ -40,21 +40,21 @@ def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listen
 
 
 def measure_curve(
-    suite: Suite, html: str | None, listener: Listener, cancel: threading.Event, **redo: bool
+    suite: Suite, html: str | None, listener: Listener, cancel: threading.Event
 ) -> tuple[Comparison, list[str]]:
-    """Measure what is new in a suite from `as_suite`. `redo` may have ``fresh`` and ``rejudge``.
+    """Measure what is new in a suite from `as_suite`.
 
     Returns the comparison in the order of the steps, and a line for each run that failed.
     """
     specs = suite.specs()
     page = declare_files(suite.with_outputs(None, html), specs)
     folder = Path(str([*specs.values()][-1].output)).parent
-    deleted = _stored_without_checkpoint(suite, folder) if redo.get("fresh") else []  # maybe of an earlier training
-    outdated = [output for result in deleted for output in run_outputs(Path(result.path))]
-    measured = run_suite(suite, listener, cancel, outdated, **redo)
+    deleted = _stored_without_checkpoint(suite, folder) if suite.fresh else []  # maybe of an earlier training
+    outdated = [output.path for result in deleted for output in run_outputs(Path(result.path))]
+    measured = run_suite(suite, listener, cancel, outdated)
 
     results = list(measured.results.values())
-    if not redo.get("rejudge"):
+    if not suite.rejudge:
         results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener)
     metrics = parse_metrics(suite.shared.get("metrics"))
     comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)

@@ -68,39 +68,31 @@ class SuiteResult:
         return self.table._repr_markdown_()
 
 
-def run_suite(
-    suite: Suite,
-    listener: Listener,
-    cancel: threading.Event,
-    outdated: Iterable[Output] = (),
-    *,
-    fresh: bool = False,
-    rejudge: bool = False,
-) -> SuiteResult:
+def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, outdated: Iterable[Path] = ()) -> SuiteResult:
     """Run each model on each benchmark, skipping the pairs ("cells") that are complete. A failure stops no other run.
 
-    `fresh` also sets the `outdated` files aside, once the cells have passed their checks.
+    `Suite.fresh` also sets the `outdated` files aside, once the cells have passed their checks.
 
     Raises:
         UserError: a cell has a mistake; nothing was run.
         SuiteFailed: no cell has a result.
         Cancelled: `cancel` was set. Finished work is kept.
     """
-    specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
+    specs = _with_common_prompts(suite.specs(), listener)
     page = declare_files(suite, specs)
     titles = {cell: _title(*cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
-    if fresh:  # all at once, since a suite that stops is resumed without --fresh
+    if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
         specs = {cell: start_over(spec) for cell, spec in specs.items()}
-        for output in outdated:
-            set_aside(output.path)
+        for path in outdated:
+            set_aside(path)
 
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        must_run = fresh or rejudge or spec.retry_refused
+        must_run = suite.fresh or suite.rejudge or spec.retry_refused
         if not must_run and (stored_result := _complete_result(suite, spec, digest)) is not None:
             listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
             track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
@@ -147,11 +139,9 @@ def _unchecked_server_remark(result: Result) -> str:
     return "; if its server has other weights now, add --fresh" if result.setting("model", "engine") == SERVER else ""
 
 
-def plan_suite(
-    suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
-) -> DryRun:
+def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event) -> DryRun:
     """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
-    specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
+    specs = _with_common_prompts(suite.specs(), listener)
     declare_files(suite, specs)
     return _check(suite, specs, listener, cancel, dry_run=True).plan
 

@@ -53,12 +53,15 @@ class Suite:
         origin: the file's name, for error messages.
         shared: the top-level settings.
         models, benchmarks: the settings of each entry, keyed by its name.
+        fresh, rejudge: the options of this command, which a file cannot have.
     """
 
     origin: str
     shared: dict[str, Any]
     models: _Entries
     benchmarks: _Entries
+    fresh: bool = False
+    rejudge: bool = False
 
     @property
     def folder(self) -> Path:
@@ -90,7 +93,7 @@ class Suite:
             return "://" in model
         return "://" in source or source.startswith("@")
 
-    def specs(self, **changes: Any) -> dict[tuple[str, str], RunSpec]:
+    def specs(self) -> dict[tuple[str, str], RunSpec]:
         """The run of each model on each benchmark, model by model."""
         if not (self.models and self.benchmarks):
             example = 'models = ["a.gguf", "b.gguf"]' if not self.models else 'benchmarks = ["humaneval"]'
@@ -99,7 +102,8 @@ class Suite:
         for model in self.models:
             for benchmark in self.benchmarks:
                 with within(f"{self.origin}: {model} on {benchmark}"):
-                    specs[model, benchmark] = RunSpec(**self.cell(model, benchmark) | changes)
+                    cell = self.cell(model, benchmark)
+                    specs[model, benchmark] = RunSpec(**cell, fresh=self.fresh, rejudge=self.rejudge)
         return specs
 
     def one_run(self, command_line: Mapping[str, Any]) -> dict[str, Any]:

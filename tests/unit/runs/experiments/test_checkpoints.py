@@ -6,7 +6,9 @@ import json
 import shutil
 import struct
 import threading
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -107,7 +109,7 @@ def test_a_curve_grows_and_keeps_deleted_checkpoints(small_directory: Path) -> N
 
 @pytest.mark.usefixtures("calls")
 def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(monkeypatch: pytest.MonkeyPatch) -> None:
-    def measured(step: int, listener: Listener = print, **redo: bool) -> list[str]:
+    def measured(step: int, listener: Listener = print, **redo: Any) -> list[str]:
         (place := Path("out", f"checkpoint-{step}")).mkdir(parents=True, exist_ok=True)
         for name in ("config.json", "tokenizer_config.json", "model.safetensors"):
             (place / name).write_text("{}")
@@ -115,7 +117,7 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
         FakeEngine(info).install(monkeypatch)
         settings = {"prompts": "p.jsonl", "samples": 1, "workers": 1, "engine": "transformers"}
         suite = read_suite({**settings, "models": [info.source], "hardware_metrics": False})
-        comparison, _ = measure_curve(suite, None, listener, cancel, **redo)
+        comparison, _ = measure_curve(replace(suite, **redo), None, listener, cancel)
         return [row.result.name for row in comparison.rows]
 
     write_problems(["a"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -52,9 +53,9 @@ def suite(*models: object, **settings: Any) -> Suite:
     return read_suite({"models": list(models), **shared, **settings})
 
 
-def measured(suite: Suite, **options: bool) -> tuple[SuiteResult, Events]:
+def measured(suite: Suite, **options: Any) -> tuple[SuiteResult, Events]:
     events = Events()
-    return run_suite(suite, events, threading.Event(), **options), events
+    return run_suite(replace(suite, **options), events, threading.Event()), events
 
 
 def cells(events: Events) -> list[str]:
@@ -114,7 +115,7 @@ def test_a_fresh_suite_that_stops_in_its_first_cell_resumes_without_the_old_resu
     texts, cancel = [NO_CODE], threading.Event()
     measured(both)
     with pytest.raises(Cancelled):
-        run_suite(both, stop_in_first_cell, cancel, fresh=True)
+        run_suite(replace(both, fresh=True), stop_in_first_cell, cancel)
 
     texts = [RIGHT]
     assert measured(both)[0].results["f", "p"].solved == 2
@@ -237,7 +238,7 @@ def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[An
     write_problems("abcdefgh")
     before = files_in()
     three = suite(M, BAD, {"name": "more", "model": M, "samples": 4, "workers": 2})
-    plan = plan_suite(three, ignore, threading.Event(), fresh=True, rejudge=True)
+    plan = plan_suite(replace(three, fresh=True, rejudge=True), ignore, threading.Event())
     assert [(one.title, one.samples) for one in plan.runs] == [("m on p", 16), ("bad on p", 16), ("more on p", 32)]
     assert [(one.benchmark, one.smallest_difference) for one in plan.precision] == [
         ("p", smallest_difference(8, 2, 0.05 / 3))  # three models make three pairs
