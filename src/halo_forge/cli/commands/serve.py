@@ -32,6 +32,7 @@ class ServeOptions(JudgingOptions):
         "unsafe": "a server runs other people's programs, so it always has a sandbox",
     }
 
+    context: typer.Context = None  # type: ignore[assignment]  # typer fills it in, for `typed_options`
     port: Annotated[int, typer.Option(help="0 takes a free port.")] = 8080
     host: Annotated[
         str, typer.Option(metavar="ADDRESS", help="Where to listen. Any address but loopback needs a token.")
@@ -43,17 +44,13 @@ class ServeOptions(JudgingOptions):
     prompts: Annotated[
         str | None, path_option("--prompts", "-p", metavar="SET", help="Serve these problems as agent episodes.")
     ] = None
-    sessions: Annotated[
-        int | None, typer.Option(metavar="N", help="Keep at most N episodes open at once.", show_default="256")
-    ] = None
+    sessions: Annotated[int, typer.Option(metavar="N", help="Keep at most N episodes open at once.")] = 256
     session_timeout: Annotated[
-        float | None,
-        typer.Option(metavar="S", help="Close an episode after this long without a request.", show_default="1800"),
-    ] = None
+        float, typer.Option(metavar="S", help="Close an episode after this long without a request.")
+    ] = 1800
     session_wait: Annotated[
-        float | None,
-        typer.Option(metavar="S", help="How long a new episode waits for a free session.", show_default="3600"),
-    ] = None
+        float, typer.Option(metavar="S", help="How long a new episode waits for a free session.")
+    ] = 3600
     nemo_gym: Annotated[
         str | None, path_option(metavar="DIR", help="Write NeMo Gym's configuration and data set for this server here.")
     ] = None

@@ -14,7 +14,7 @@ from typing import ClassVar
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.serve import ServeOptions
 from halo_forge.cli.terminal import note, stoppable
-from halo_forge.cli.typer_adapter import given_options
+from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.errors import UserError, option_of, pip_install, quote, quote_path
 from halo_forge.integrations.environment import SETTINGS, Environment
 from halo_forge.integrations.serve.nemo_gym import folder
@@ -24,7 +24,6 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store.ownership import declare
 
 _BACKLOG = 2048  # the listen queue; a trainer opens connections for a whole batch at once
-_DEFAULT_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
 _SESSION_OPTIONS = (
     *("sessions", "session_timeout", "session_wait", "nemo_gym"),
     *("max_steps", "agent_config", "allow_in_process"),
@@ -93,18 +92,15 @@ def _write_nemo_gym(directory: Path, sessions: Sessions, host: str, port: int) -
 @contextmanager
 def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
     if options.prompts is None:
-        for name, value in given_options(options, _SESSION_OPTIONS).items():
-            if value is not False:  # a flag is False if it was not given
-                raise UserError(f"{option_of(name)} is for the episodes of an agent; add --prompts SET")
+        for name in typed_options(given_options(options, _SESSION_OPTIONS), options.context):
+            raise UserError(f"{option_of(name)} is for the episodes of an agent; add --prompts SET")
         yield None
         return
-    max_open = _DEFAULT_SESSIONS if options.sessions is None else options.sessions
-    idle_s = _SESSION_TIMEOUT_S if options.session_timeout is None else options.session_timeout
+    max_open, idle_s, wait_s = options.sessions, options.session_timeout, options.session_wait
     if max_open < 1:
         raise UserError(f"--sessions {max_open}: give 1 or more")
     if not 1 <= idle_s < math.inf:
         raise UserError(f"--session-timeout {idle_s:g}: give 1 or more seconds")
-    wait_s = _SESSION_WAIT_S if options.session_wait is None else options.session_wait
     if not 0 <= wait_s < math.inf:
         raise UserError(f"--session-wait {wait_s:g}: give 0 or more seconds")
     settings = given_options(options, SETTINGS)
