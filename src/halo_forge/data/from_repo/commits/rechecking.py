@@ -62,11 +62,8 @@ def _failing_task_ids(folder: SetFolder, factory: ProjectFactory, listener: List
         return False
 
     problems = load_problems(os.path.abspath(folder.path)).problems
-    pool = ThreadPoolExecutor(factory.request.spec.worker_count, "checking")
-    try:
+    with ThreadPoolExecutor(factory.request.spec.worker_count, "checking") as pool:
         for done, (problem, has_failed) in enumerate(zip(problems, pool.map(fails, problems), strict=True), 1):
             listener(Counted("stored tasks", done, len(problems)))
             if has_failed:
                 yield problem.id
-    finally:
-        pool.shutdown(cancel_futures=True)
