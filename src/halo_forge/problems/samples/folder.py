@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
-from halo_forge._util.files import Source, as_record, open_file, read_items, read_text
+from halo_forge._util.files import Source, open_file, read_records, read_text
 from halo_forge.errors import SampleFileError, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples.formats import GivenSample, ProblemIds, list_format_key, read_file, text_answer
@@ -78,8 +78,8 @@ def _is_multipl_e(file: Path) -> bool:
     source = Source(str(file), SampleFileError)
     try:
         with open_file(str(file), source) as stream:
-            first = next(read_items(stream, source), None)
-        return first is not None and list_format_key(as_record(first, source), source) == "completions"
+            first = next(read_records(stream, source), None)
+        return first is not None and list_format_key(first, source) == "completions"
     except SampleFileError:  # other JSON files, such as settings or results
         return False
 
