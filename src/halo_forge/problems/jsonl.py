@@ -287,8 +287,6 @@ def with_defaults(keys: JSONObject, defaults: JSONObject, other_fields: JSONObje
 
     The `other_fields` of the problem help to decide which defaults apply, but are not returned.
     """
-    if not defaults:
-        return keys
     merged = defaults | (other_fields or {}) | keys
     implied_language = "py" if "tests" in merged else ""
     is_python = NAMES.get(str(merged.get("language", implied_language)).lower()) is Language.PYTHON
