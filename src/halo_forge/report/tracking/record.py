@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.report.tracking.base import Setting, TrackerRecord
-from halo_forge.results.raft_run import BASELINE, Cycle, RaftRun, SampleFigures
+from halo_forge.results.raft_run import BASELINE, Cycle, PairedDifference, RaftRun, SampleFigures
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 
@@ -46,7 +46,7 @@ def flat_settings(settings: Mapping[str, Any]) -> dict[str, Setting]:
     return {name: _setting(value) for name, value in _flatten(settings)}
 
 
-def rate_metrics(name: str, estimate: Estimate) -> Iterator[tuple[str, float]]:
+def rate_metrics(name: str, estimate: Estimate | PairedDifference) -> Iterator[tuple[str, float]]:
     """A rate and its bounds as metrics, without unknown values. `name` has to be one that trackers accept."""
     for suffix, value in (("", estimate.value), ("_low", estimate.low), ("_high", estimate.high)):
         if value is not None:
@@ -61,8 +61,8 @@ def metrics_of(result: Result) -> dict[str, float]:
             metrics[name] = value
     for tries, gain in result.feedback_gain.items():
         if gain is not None and gain.interval is not None:
-            only_bounds = Estimate(None, *gain.interval, problems=0, samples=0)  # the loop above has added the value
-            metrics |= rate_metrics(f"feedback_gain/{tries}/difference", only_bounds)
+            name = f"feedback_gain/{tries}/difference"  # the loop above has added the value
+            metrics[f"{name}_low"], metrics[f"{name}_high"] = gain.interval
     return metrics
 
 
@@ -123,8 +123,7 @@ def _metrics(run: RaftRun, step: int) -> Iterator[tuple[str, float]]:
     for pair, differences in pairs.items():
         prefix = pair.replace(" - ", "_minus_")
         for difference in differences:
-            bounds = Estimate(difference.value, difference.low, difference.high, problems=0, samples=0)
-            yield from rate_metrics(f"{prefix}/{difference.measure}", bounds)
+            yield from rate_metrics(f"{prefix}/{difference.measure}", difference)
             yield f"{prefix}/{difference.measure}_p_value", difference.p_value
 
 
