@@ -195,6 +195,12 @@ def test_a_subagent_with_the_same_tools_and_the_whole_task_is_a_side_conversatio
     assert game.asides == [None, None, SideStepKind.SIDE]
 
 
+def test_a_replaced_call_id_is_not_one_that_the_model_has_used() -> None:
+    game = Game(replace(LISTS, tool_calls=(ToolCall("h00000001", "sh", {"line": "ls"}),)), LISTS, LISTS)
+    game.turn(game.turn(game.turn(START)))
+    assert [step.calls[0].id for step in game.controller.transcript.steps] == ["h00000001", "h00000002", "h00000003"]
+
+
 def test_a_programs_examples_are_shown_as_its_own_words() -> None:
     game = Game(DONE)
     game.turn((START[0], Message("user", "Add 1."), Message("assistant", "n + 1"), Message("user", "Fix it. Now.")), ())

@@ -7,6 +7,7 @@ main conversation, and `Step.told` has the text that the program has added since
 
 from __future__ import annotations
 
+import itertools
 import json
 import re
 from collections.abc import Iterator
@@ -194,7 +195,8 @@ class Transcript:
 
     def _register_call(self, call: ToolCall, number: int) -> Call:
         is_usable = _USABLE_ID.fullmatch(call.id) and call.id not in self._call_steps
-        call_id = call.id if is_usable else f"h{len(self._call_steps):08}"  # Mistral insists on nine letters or digits
+        own_ids = map("h{:08}".format, itertools.count(len(self._call_steps)))  # Mistral wants nine letters or digits
+        call_id = call.id if is_usable else next(own_id for own_id in own_ids if own_id not in self._call_steps)
         self._call_steps[call_id] = number
         name, arguments = encodable([call.name, dict(call.arguments)])
         command = arguments.get(self._settings.shell_argument) if name == self._settings.shell_tool else None
