@@ -32,6 +32,7 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
 )
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"
 _EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteration)(?::.*)?)$", re.MULTILINE)
+_GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
@@ -112,8 +113,9 @@ def _more(key: str, own_limit: float | None) -> str:
 def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
-    exceptions = (match[1] for match in _EXCEPTION.finditer(detail))
     traceback = detail.partition("Traceback (most recent call last):")[2]  # without what was printed before it
+    crash = _GROUP_MARGIN.sub("", traceback) if detail.startswith("exit status") else ""  # else a test's error is first
+    exceptions = _EXCEPTION.findall(crash) or _EXCEPTION.findall(detail)
     lines = (line for line in (traceback or detail).splitlines() if not _UNINFORMATIVE_LINE.match(line))
     headings = (match[0] for match in _ERROR_WITH_LIST.finditer(detail))
     return next(chain(exceptions, lines, headings), "").strip()[:_MAX_REASON_CHARS]

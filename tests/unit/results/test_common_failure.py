@@ -108,6 +108,12 @@ def test_an_exception_is_found_behind_the_name_of_its_test(start: str) -> None:
     assert "--python" in failure.advice
 
 
+def test_a_traceback_that_the_answer_only_printed_does_not_hide_why_its_test_failed() -> None:
+    failure = found(RUNTIME, "KeyError: 1\nTraceback (most recent call last):\n  f()\nOSError: handled")
+    assert failure is not None
+    assert failure.reason == "KeyError: 1"
+
+
 def test_a_missing_module_is_the_models_mistake_if_the_problem_brings_all_that_it_needs() -> None:
     missing = "ModuleNotFoundError: No module named 'settings'"
     assert found(RUNTIME, missing, prompt_tokens=1000) is None
@@ -186,6 +192,12 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ("1 of 2 tests did not pass, and none was run\n", "shop.Closed: no", "shop.Empty: sold out"),
         ("exit status 1\ndebug {line}\n", "ValueError", "json.decoder.JSONDecodeError: Extra data"),
         ("a.py:1: FutureWarning: x\nTraceback (most recent call last):\n  f()\n", "socket.timeout: t", "_queue.Empty"),
+        ("exit status 1\nError: bad line\nTraceback (most recent call last):\n  f()\n", "KeyError: 1", "OSError: no"),
+        (
+            "exit status 1\n  + Exception Group Traceback (most recent call last):\n  | ExceptionGroup: g\n    | ",
+            "KeyError: 1",
+            "OSError: no",
+        ),
         ("ImportError: x\n\nDuring handling of it, another exception occurred:\n\n", "KeyError: 1", "OSError: no"),
         ("a.h:1:2:   required from here\na.h:3:4: ", "error: no match", "error: too few arguments"),
         ("a.c:1:2: warning: unused variable\na.c:3:4: ", "error: no match", "error: too few arguments"),
