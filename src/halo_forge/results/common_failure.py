@@ -79,8 +79,10 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
     if sample.finish_reason in (FinishReason.REFUSED, FinishReason.FILTERED) or is_context_full:
         yield "the server refused, filtered or cut off the answer", "follow the advice of the caveat about that"
-    if outcome is Outcome.NO_CODE and (sample.episode is not None or verdict.detail.startswith(NO_CHANGE)):
+    if outcome is Outcome.NO_CODE and sample.episode is not None:
         yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
+    if outcome is Outcome.NO_CODE and verdict.detail.startswith(NO_CHANGE):
+        yield NO_CHANGE, "see in a few samples which files their patches change, if any"
     if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
         yield "the answer was cut at the token limit, and is no whole program", _more("max_tokens", own_tokens)
     if not sample.text.strip():

@@ -128,6 +128,11 @@ def test_no_prompt_style_is_advised_because_the_run_may_have_it_or_refuse_it() -
     assert "completion" not in failure.advice
 
 
+def test_only_an_agents_run_is_advised_to_read_episodes() -> None:
+    assert "--agent-format" in str(found(Outcome.NO_CODE, NO_CHANGE, episode=Episode(AgentFormat.TOOLS, "", "")))
+    assert "which files" in str(found(Outcome.NO_CODE, NO_CHANGE))
+
+
 def test_samples_from_a_file_get_no_option_that_generates() -> None:
     for failure in (found(Outcome.NO_CODE, from_file=True), found(COMPILE, "SyntaxError: x", from_file=True)):
         assert failure is not None
