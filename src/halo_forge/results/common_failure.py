@@ -32,6 +32,7 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
 )
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"
 _EXCEPTION = re.compile(r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteration)(?::.*)?)$", re.MULTILINE)
+_GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
@@ -78,8 +79,10 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
     if sample.finish_reason in (FinishReason.REFUSED, FinishReason.FILTERED) or is_context_full:
         yield "the server refused, filtered or cut off the answer", "follow the advice of the caveat about that"
-    if outcome is Outcome.NO_CODE and (sample.episode is not None or verdict.detail.startswith(NO_CHANGE)):
+    if outcome is Outcome.NO_CODE and sample.episode is not None:
         yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
+    if outcome is Outcome.NO_CODE and verdict.detail.startswith(NO_CHANGE):
+        yield NO_CHANGE, "see in a few samples which files their patches change, if any"
     if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
         yield "the answer was cut at the token limit, and is no whole program", _more("max_tokens", own_tokens)
     if not sample.text.strip():
@@ -112,8 +115,9 @@ def _more(key: str, own_limit: float | None) -> str:
 def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
-    exceptions = (match[1] for match in _EXCEPTION.finditer(detail))
     traceback = detail.partition("Traceback (most recent call last):")[2]  # without what was printed before it
+    crash = _GROUP_MARGIN.sub("", traceback) if detail.startswith("exit status") else ""  # else a test's error is first
+    exceptions = _EXCEPTION.findall(crash) or _EXCEPTION.findall(detail)
     lines = (line for line in (traceback or detail).splitlines() if not _UNINFORMATIVE_LINE.match(line))
     headings = (match[0] for match in _ERROR_WITH_LIST.finditer(detail))
     return next(chain(exceptions, lines, headings), "").strip()[:_MAX_REASON_CHARS]
