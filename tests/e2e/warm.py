@@ -42,7 +42,7 @@ _MODELS = (
 _LONGEST = 1_000_000  # of a message
 
 
-class PrecompileSpec:
+class WarmProcess:
     """Such a process. It has the environment that this one has now."""
 
     def __init__(self) -> None:
@@ -89,10 +89,10 @@ def _lasting() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name != "PYTEST_CURRENT_TEST"}
 
 
-_running: list[PrecompileSpec] = []
+_running: list[WarmProcess] = []
 
 
-def warm() -> PrecompileSpec:
+def warm() -> WarmProcess:
     """One for all tests, or a new one where the environment is another."""
     if not _running:
         atexit.register(lambda: _running[0].close())
@@ -100,7 +100,7 @@ def warm() -> PrecompileSpec:
         return _running[0]
     else:
         _running.pop().close()
-    _running.append(PrecompileSpec())
+    _running.append(WarmProcess())
     return _running[0]
 
 

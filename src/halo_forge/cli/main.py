@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import atexit
 import codecs
+import gc
 import io
 import os
 import sys
@@ -24,6 +26,7 @@ def main() -> None:
     """Run the command line and end the process with its exit status."""
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, _exit_immediately)
+    atexit.register(gc.freeze)  # collecting garbage at the exit takes a fifth of a short command
     _open_standard_streams()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 

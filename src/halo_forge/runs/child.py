@@ -7,6 +7,7 @@ handlers and holds the model's memory. Messages are pickled, because both sides 
 from __future__ import annotations
 
 import contextlib
+import gc
 import logging
 import queue
 import signal
@@ -181,3 +182,4 @@ def _serve(descriptor: int, task: str) -> None:
 
 if __name__ == "__main__":
     _serve(int(sys.argv[1]), sys.argv[2])
+    gc.freeze()  # the caller waits for the exit, which would otherwise look through all objects for garbage
