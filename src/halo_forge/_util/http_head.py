@@ -13,7 +13,7 @@ MAX_HEADER_BYTES = 64 * 1024
 
 
 class LimitedHandler(BaseHTTPRequestHandler):
-    """Refuses a request whose headers have more than `MAX_HEADER_BYTES` together."""
+    """Refuses a request whose headers have more than `MAX_HEADER_BYTES` together. It logs no request."""
 
     def parse_request(self) -> bool:
         # Read the headers here, up to the limit, and let the base class parse that copy.
@@ -29,3 +29,6 @@ class LimitedHandler(BaseHTTPRequestHandler):
         if is_valid and is_too_large:
             self.send_error(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
         return is_valid and not is_too_large
+
+    def log_message(self, format: str, *args: object) -> None:
+        """Log nothing, because a path may contain a token."""

@@ -157,6 +157,3 @@ class _Handler(LimitedHandler):
     def handle(self) -> None:
         with suppress(ConnectionError):  # the browser has left the page
             super().handle()
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Log nothing, because every path contains the token."""

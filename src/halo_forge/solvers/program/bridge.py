@@ -183,9 +183,6 @@ class _Handler(LimitedHandler):
         self._bridge = bridge
         super().__init__(connection, "", bridge)  # type: ignore[arg-type]  # the base class only stores its server
 
-    def log_message(self, *_: object) -> None:
-        """Log nothing."""
-
     @property
     def _route(self) -> str:
         return self.path.partition("?")[0].removeprefix("/v1")
