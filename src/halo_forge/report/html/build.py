@@ -105,7 +105,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     """
     rows = comparison.rows
     has_several_results = len(rows) > 1
-    names = [row.result.name for row in rows]
+    results = {row.result.name: row.result for row in rows}
+    names = list(results)
     problems = rows[0].result.setting("problems", "name")
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
     subject = f"{title} on {problems}" if isinstance(problems, str) else title
@@ -132,8 +133,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
-        caveats=list(_caveats(comparison)),
-        running=list(progress_of_running({row.result.name: row.result for row in rows})),
+        caveats=list(page_caveats(comparison, results)),
+        running=list(progress_of_running(results)),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if has_several_results else gap for name, gap in missing_data), *cuts],
         models=names,
@@ -217,24 +218,22 @@ def _details(comparison: Comparison) -> Iterator[str]:
         yield rerun_sentence(pairs[0])
 
 
-def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
-    if comparison.forced:
+def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Result]) -> Iterator[CaveatLine]:
+    """The warnings of a page, without those that it shows elsewhere. `results` has them by the names to show."""
+    if compared.forced:
         yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
-        yield from (CaveatLine(Severity.FAULT, reason) for reason in comparison.forced)
-    caveats = caveats_besides_running(comparison, [row.result for row in comparison.rows])
-    # The caveats about endings are shown by `endings_section` instead.
-    yield from named_caveat_lines((name, caveat) for name, caveat in caveats if not ending_of(caveat))
-    for result in (row.result for row in comparison.rows):
-        if result.setting("sandbox", "tier") == "unsafe":
-            yield no_sandbox_line(result.name)
+        yield from (CaveatLine(Severity.FAULT, reason) for reason in compared.forced)
 
+    running = set(map(_running_caveat, results.values()))  # `progress_of_running` shows these
+    caveats = [(name, caveat) for name, caveat in compared.named_caveats if caveat not in running]
+    if isinstance(compared, Comparison):  # its page has an `endings_section`
+        caveats = [(name, caveat) for name, caveat in caveats if not ending_of(caveat)]
+    yield from named_caveat_lines(caveats)
 
-def caveats_besides_running(
-    compared: Comparison | Leaderboard, results: Sequence[Result]
-) -> Iterator[tuple[str, Caveat]]:
-    """The caveats with their results' names, without those that only say that a run is still running."""
-    running = {caveat for result in results if (caveat := _running_caveat(result)) is not None}
-    return ((name, caveat) for name, caveat in compared.named_caveats if caveat not in running)
+    # Without a sandbox, the programs could have changed their tests, or anything else.
+    if unsafe := ", ".join(name for name, result in results.items() if result.setting("sandbox", "tier") == "unsafe"):
+        sentence = f"{unsafe}: NO SANDBOX was used; these programs ran with their user's own rights"
+        yield CaveatLine(Severity.FAULT, sentence)
 
 
 def progress_of_running(results: Mapping[str, Result]) -> Iterator[RunProgress]:
@@ -252,11 +251,6 @@ def _running_caveat(result: Result) -> Caveat | None:
     if not is_running(result):
         return None
     return next((caveat for caveat in result.caveats if caveat.kind == "unfinished"), None)
-
-
-def no_sandbox_line(name: str) -> CaveatLine:
-    """The line for a result whose programs could have changed their tests, or anything else."""
-    return CaveatLine(Severity.FAULT, f"{name}: NO SANDBOX was used; these programs ran with their user's own rights")
 
 
 def _tries_section(rows: Sequence[Row]) -> Section | None:

@@ -9,17 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from halo_forge.comparison import Leaderboard
-from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines
 from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.comparison_text import against_baseline
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html.build import (
     Content,
     badge_and_sentence,
-    caveats_besides_running,
     flat_settings,
-    no_sandbox_line,
     outcome_section,
+    page_caveats,
     progress_of_running,
     setting_rows,
 )
@@ -28,7 +26,6 @@ from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
 from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.results.companion_files import ResultEvidence
-from halo_forge.results.schema import Result
 
 
 def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
@@ -45,6 +42,7 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         settings.append(dict(flat_settings(run_by_benchmark)))
         missing_data += [f"{model} on {gap}" for gap in evidence.gaps]  # a gap starts with its benchmark
 
+    results = {f"{model} on {name}": result for model in board.models for name, result in board.results(model).items()}
     combined = results_by_model(board)
     analyses = (outcome_section(combined, evidences), failure_section(combined, evidences), resource_section(board))
     return Content(
@@ -54,8 +52,8 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         summary_legend=legend(board),
         verdicts=list(_significant_differences(board)),
         gate=gate_lines(board),
-        caveats=list(_caveats(board)),
-        running=list(progress_of_running(_results(board))),
+        caveats=list(page_caveats(board, results)),
+        running=list(progress_of_running(results)),
         remarks=board.remarks,
         notes=[*missing_data, *cuts],
         models=board.models,
@@ -71,15 +69,3 @@ def _significant_differences(board: Leaderboard) -> Iterator[tuple[str | None, s
         for pair, sentence in against_baseline(comparison):
             if pair.distinguishable and pair.b == board.baseline:
                 yield badge_and_sentence(pair, f"{benchmark}: {sentence}")
-
-
-def _results(board: Leaderboard) -> dict[str, Result]:
-    return {f"{model} on {name}": result for model in board.models for name, result in board.results(model).items()}
-
-
-def _caveats(board: Leaderboard) -> Iterator[CaveatLine]:
-    yield from (CaveatLine(Severity.FAULT, f"FORCED, not comparable: {line}") for line in board.forced)
-    yield from named_caveat_lines(caveats_besides_running(board, list(_results(board).values())))
-    for model in board.models:
-        if any(result.setting("sandbox", "tier") == "unsafe" for result in board.results(model).values()):
-            yield no_sandbox_line(model)
