@@ -11,7 +11,7 @@ from rich import progress as bars
 from rich.console import Console, RenderableType
 from rich.live import Live
 from rich.progress_bar import ProgressBar
-from rich.table import Table
+from rich.table import Column, Table
 from rich.text import Text
 
 from halo_forge.errors import pluralise
@@ -119,7 +119,7 @@ class Display:
                 self._console.print(Text(event.title), soft_wrap=True)
         elif not isinstance(event, Waiting) and now - self._last_line_time >= _LINE_EVERY_S:
             self._last_line_time = now
-            line = progress_line(event) if isinstance(event, Progress) else f"{event.title}: {event.done}/{event.total}"
+            line = progress_line(event) if isinstance(event, Progress) else _counter_line(event)
             self._console.print(Text(line), soft_wrap=True)
 
     def _draw(self, event: Counted | Waiting | Progress) -> None:
@@ -148,9 +148,11 @@ class Display:
         is_same_step = isinstance(self._last_event, Counted) and self._last_event.title == event.title
         if self._counter_bar is None or not is_same_step:
             columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
-            self._counter_bar = bars.Progress(*columns, console=self._console)
-            self._counter_bar.add_task(event.title, completed=event.done, total=None)
-        self._counter_bar.update(self._counter_bar.task_ids[0], completed=event.done, total=event.total or None)
+            detail = bars.TextColumn("{task.fields[detail]}", markup=False, table_column=Column(no_wrap=False))
+            self._counter_bar = bars.Progress(*columns, detail, console=self._console)
+            self._counter_bar.add_task(event.title, completed=event.done, total=None, detail="")
+        (task,) = self._counter_bar.task_ids
+        self._counter_bar.update(task, completed=event.done, total=event.total or None, detail=event.detail)
         return self._counter_bar.get_renderable()
 
     def _render_wait(self, event: Waiting) -> RenderableType:
@@ -276,6 +278,11 @@ def progress_line(progress: Progress) -> str:
     if progress.endings:
         parts.append("endings: " + ", ".join(f"{number} {ending}" for ending, number in progress.endings))
     return _SEPARATOR.join(parts + _pace(progress) + _activities(progress))
+
+
+def _counter_line(event: Counted) -> str:
+    count = f"{event.title}: {event.done}/{event.total}"
+    return f"{count}, {event.detail}" if event.detail else count
 
 
 def _shortened(name: str) -> str:

@@ -48,6 +48,7 @@ class Counted:
     title: str
     done: int
     total: int
+    detail: str = ""  # such as what is being installed; unlike `title`, it may change during the step
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from halo_forge.report import progress
 from halo_forge.report.progress import Display, progress_line, render
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Outcome, Sample, Verdict
-from halo_forge.types.events import Done, Note, Waiting
+from halo_forge.types.events import Counted, Done, Note, Waiting
 from support.patience import SOON_S
 
 PROBLEMS = ("add", "two_sum", "a_problem_with_a_name_that_is_far_too_long_to_be_shown")
@@ -185,3 +185,17 @@ def test_while_the_server_is_down_the_wait_replaces_the_pace() -> None:
         assert "left" not in shown
     counts.outage_s = lambda: None
     assert "tokens/s" in progress_line(counts.progress())
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_a_count_shows_its_current_detail(is_terminal: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(progress, "_LINE_EVERY_S", 0.0)
+    monkeypatch.setenv("TERM", "xterm")
+    screen = io.StringIO()
+    with Display(Console(file=screen, force_terminal=is_terminal, width=120)) as display:
+        for detail in ("", "installing a[b] … 0:01", ""):
+            display(Counted("audited", 1, 4, detail))
+    if is_terminal:
+        assert "installing a[b] … 0:01" in screen.getvalue()
+    else:
+        assert screen.getvalue() == "audited: 1/4, installing a[b] … 0:01\naudited: 1/4\n"

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import os
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from rich import progress as bars
-
+from halo_forge._util.periodic import periodically
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions
 from halo_forge.cli.terminal import err, note, out, stoppable
@@ -20,7 +18,6 @@ from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.report.activities import Activities, ActivityColumn, activity_lines
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
 from halo_forge.runs.inputs import read_ids
@@ -29,8 +26,9 @@ from halo_forge.runs.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
+from halo_forge.types.events import Counted
 
-_LINE_EVERY_S = 10.0
+REDRAW_S = 0.2
 _MAX_EXAMPLE_CHARS = 120
 _FINDING_TITLES = {
     AuditFinding.NOT_JUDGED: "could not be judged",
@@ -98,34 +96,27 @@ def _audit_files(options: CheckOptions, problems: ProblemSet) -> AuditFiles | No
 
 
 @contextmanager
-def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int], None]]:
-    """Yield a callback that shows progress: as a bar on a terminal, otherwise as an occasional line."""
-    console = err()
-    columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
-    bar = bars.Progress(*columns, ActivityColumn(activities), console=console, transient=True)
-    task = bar.add_task("", total=total)
-    last_line_at: float | None = None
+def _progress(total: int, activities: Callable[[], Sequence[str]]) -> Iterator[Callable[[int, int], None]]:
+    """Yield a callback for the counts of `audit_set`. They are shown with the builds and installations in progress."""
+    display = Display(err())
+    counts: tuple[int, int] | None = None
 
-    def show(done: int, flawed_count: int) -> None:
-        nonlocal last_line_at
-        if last_line_at is None:  # the first call, in which `done` counts the stored audits
-            last_line_at = time.monotonic()
+    def show() -> None:
+        if counts is not None:
+            done, flawed_count = counts
+            display(Counted("audited", done, total, ", ".join([f"{flawed_count} with a finding", *activities()])))
+
+    def update(done: int, flawed_count: int) -> None:
+        nonlocal counts
+        is_first_call = counts is None  # then `done` counts the stored audits
+        counts = done, flawed_count
+        if is_first_call:
             if done:
                 note(f"resuming: {done} of {total} problems are audited already; --fresh audits them again")
-            if console.is_terminal:
-                bar.reset(task, completed=done)  # so that stored audits do not distort the time estimate
-                bar.start()
-        bar.update(task, completed=done, description=f"problems, {flawed_count} with a finding")
-        if not console.is_terminal and time.monotonic() - last_line_at >= _LINE_EVERY_S:
-            last_line_at = time.monotonic()
-            note(f"audited {done}/{total}, {flawed_count} with a finding")
+            show()  # from the main thread, so that the view redirects other output
 
-    try:
-        with activity_lines(console, activities):
-            yield show
-    finally:
-        if console.is_terminal:
-            bar.stop()
+    with display, periodically(REDRAW_S, show):
+        yield update
 
 
 def _show_failures(audit: ProblemAudit) -> None:

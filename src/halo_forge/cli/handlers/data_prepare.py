@@ -8,15 +8,12 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from functools import cache
 
-from rich.text import Text
-
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import PrepareOptions
-from halo_forge.cli.handlers.data_check import load_chosen
+from halo_forge.cli.handlers.data_check import REDRAW_S, load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import JudgeError, ToolchainError, pluralise, stop_if_cancelled
-from halo_forge.report.activities import activity_lines
 from halo_forge.report.progress import Display
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.fields import Shard
@@ -28,8 +25,7 @@ from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.swe_bench import cache as instance_cache
 from halo_forge.types import Problem
-
-_REDRAW_S = 0.2
+from halo_forge.types.events import Counted, Done
 
 
 def prepare_set(options: PrepareOptions) -> int:
@@ -73,13 +69,13 @@ def _check_instances(problems: Sequence[Problem], tasks: Tasks, workers: int) ->
             return str(error).partition("\n")[0]
         return problem.fault
 
-    outcomes = []
-    with activity_lines(err(), tasks.activities), ThreadPoolExecutor(workers) as threads:
+    outcomes: list[bool] = []
+    with Display(err()) as display, ThreadPoolExecutor(workers) as threads:
         checks = [threads.submit(failure_reason, problem) for problem in problems]
         for problem, check in zip(problems, checks, strict=True):
-            with err().status("") as status:
-                while not wait([check], _REDRAW_S).done:
-                    status.update(Text(", ".join(tasks.activities())))
+            while not wait([check], REDRAW_S).done:
+                display(Counted("instances", len(outcomes), len(checks), ", ".join(tasks.activities())))
+            display(Done())  # so that the line is not printed into the bar
             fault = check.result()
             out().print(f"{problem.id}: {'ready' if fault is None else f'failed: {fault}'}", soft_wrap=True)
             outcomes.append(fault is None)
