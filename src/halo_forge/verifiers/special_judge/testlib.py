@@ -10,13 +10,13 @@ import os
 from pathlib import Path
 
 from halo_forge._util.cache import cached_directory
+from halo_forge._util.download import DownloadError, download
 from halo_forge.errors import ToolchainError, quote_path
 
 NAME = "testlib.h"
 VARIABLE = "HALO_FORGE_TESTLIB"
 URL = "https://raw.githubusercontent.com/MikeMirzayanov/testlib/1e4e8a24c79c6bad3becbdb5a332ffc352b7d5dd/testlib.h"
 SHA256 = "bb323e3c89285214966076e0d23d5a295c5f6126da7ff198c1276ddb95ecb1a0"
-_TIMEOUT_S = 20
 
 
 def header() -> bytes:
@@ -30,23 +30,22 @@ def header() -> bytes:
             return (path / NAME if path.is_dir() else path).read_bytes()
         except OSError as error:
             raise ToolchainError(f"{VARIABLE} names {quote_path(env_value)}: {error.strerror}; name {NAME}") from error
-    return (cached_directory("testlib", SHA256, _fetch, lambda _, error: _download_error(error)) / NAME).read_bytes()
+    return (
+        cached_directory("testlib", SHA256, _fetch, lambda _, error: _download_error(str(error))) / NAME
+    ).read_bytes()
 
 
 def _fetch(directory: Path) -> None:
-    import httpx  # slow to import, and hardly ever needed
-
     try:
-        content = httpx.get(URL, timeout=_TIMEOUT_S, follow_redirects=True).raise_for_status().content
-    except httpx.HTTPError as error:
-        raise _download_error(error) from error
+        content = download(URL)
+    except DownloadError as error:
+        raise _download_error(str(error)) from error
     if hashlib.sha256(content).hexdigest() != SHA256:
         raise _download_error("the downloaded file has the wrong hash")
     (directory / NAME).write_bytes(content)
 
 
-def _download_error(cause: object) -> ToolchainError:
-    reason = str(cause).partition("\n")[0]
+def _download_error(reason: str) -> ToolchainError:
     return ToolchainError(
         f"a checker needs {NAME}, which could not be fetched ({reason}); set {VARIABLE} to a copy of {URL}"
     )
