@@ -91,11 +91,7 @@ def own_entries(directory: Path) -> list[Path]:
 
 
 def cached_directory(
-    kind: str,
-    key: object,
-    fill: Callable[[Path], None],
-    on_error: Callable[[Path, OSError], Exception],
-    name: str = "",
+    kind: str, key: object, fill: Callable[[Path], None], on_error: Callable[[str], Exception], name: str = ""
 ) -> Path:
     """The cached directory for `key`, created with `fill` if it is missing. Its mtime is the time of its last use.
 
@@ -103,7 +99,7 @@ def cached_directory(
         kind: the name of one of the cache's `PARTS`.
         key: everything that determines the content. Its `repr` is hashed.
         fill: fills an empty directory. Its exceptions are passed on, except `OSError`.
-        on_error: returns the exception to raise for an `OSError`, given the cache directory and that error.
+        on_error: returns the exception to raise for an `OSError`, given a message that starts with the directory.
         name: a readable prefix for the hash.
     """
     path = cache_path(kind, key, name)
@@ -116,16 +112,21 @@ def cached_directory(
         _remove_abandoned(path.parent)
         staging = Path(tempfile.mkdtemp(prefix=_INCOMPLETE_PREFIX, dir=path.parent))
     except OSError as error:
-        raise on_error(path.parent, error) from error
+        raise on_error(unwritable_message(path.parent, error)) from error
     try:
         fill(staging)
         os.rename(staging, path)
     except OSError as error:
         if not path.is_dir():  # otherwise another process created it first
-            raise on_error(path.parent, error) from error
+            raise on_error(unwritable_message(path.parent, error)) from error
     finally:
         shutil.rmtree(staging, ignore_errors=True)
     return path
+
+
+def unwritable_message(directory: Path, error: OSError) -> str:
+    """What to tell the user if a directory of the cache can't be written."""
+    return f"{directory}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME"
 
 
 def evict(newest: Path, *, max_bytes: float = math.inf, max_count: float = math.inf, min_idle_s: float = 0.0) -> None:

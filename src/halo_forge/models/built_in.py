@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge._util.cache import file_sha256, part_directory
+from halo_forge._util.cache import file_sha256, part_directory, unwritable_message
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.hub import progress_bar
 
@@ -87,7 +87,7 @@ def fetch(model: BuiltInModel, progress: ProgressCallback, cancel: threading.Eve
                 return keep(model, _download(model, model.file, Path(staging), progress, cancel))
             return _download_and_convert(model, model.converted_to, Path(staging), progress, cancel)
     except OSError as error:
-        raise ModelError(f"{directory}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME") from error
+        raise ModelError(unwritable_message(directory, error)) from error
 
 
 def _download_and_convert(

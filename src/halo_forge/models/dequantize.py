@@ -46,12 +46,8 @@ def dequantize_gguf(gguf: Path) -> Path:
     """The directory in the user's cache with a GGUF file's model in float32. It is created if necessary."""
     header = read_header(gguf)  # rejects other files before anything is loaded
     require_training_packages(_PACKAGES, f"{gguf} has to be unpacked, which needs")
-
-    def cannot_store(cache: Path, error: OSError) -> ModelError:
-        return ModelError(f"{cache}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME")
-
     return cached_directory(
-        "unpacked", [file_sha256(gguf), _CACHE_VERSION], lambda work: _unpack(gguf, header, work), cannot_store
+        "unpacked", [file_sha256(gguf), _CACHE_VERSION], lambda work: _unpack(gguf, header, work), ModelError
     )
 
 

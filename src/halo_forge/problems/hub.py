@@ -21,7 +21,7 @@ from pathlib import Path
 from halo_forge._util.cache import cached_directory, free_bytes
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
-from halo_forge.errors import ProblemFileError, UserError, quote
+from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.hub_layout import Layout
 from halo_forge.types import JSONObject
@@ -177,13 +177,9 @@ def _pinned_set(repository: str, revision: str | None, parts: list[str], data_se
         (directory / _PIN_FILE).write_text(json.dumps(pin), encoding="utf-8")
 
     defaults = () if data_set is None else (data_set.configs, data_set.split)
-    directory = cached_directory("datasets", (repository, revision, parts, *defaults), write_entry, _not_writable)
+    directory = cached_directory("datasets", (repository, revision, parts, *defaults), write_entry, ProblemFileError)
     entry = json.loads((directory / _PIN_FILE).read_text(encoding="utf-8"))
     return HubSet(repository, entry["revision"], tuple(entry["files"]))
-
-
-def _not_writable(directory: Path, error: OSError) -> UserError:
-    return ProblemFileError(f"{directory}: {error.strerror}; make room there, or set XDG_CACHE_HOME")
 
 
 def _query_hub(repository: str, revision: str | None, parts: Sequence[str], data_set: DataSet | None) -> JSONObject:

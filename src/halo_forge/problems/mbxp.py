@@ -99,11 +99,9 @@ def load(name: str, selection: Selection) -> ProblemSet:
     if name not in names:
         raise source.invalid(f"there is no such set; there are: {', '.join(names)}")
 
-    def failure(cache: Path, error: OSError) -> Exception:
-        return source.invalid(f"{cache}: {error.strerror or error}")
-
+    directory = cached_directory("sets", _SHA256, _fetch, source.invalid, NAME)
     records = []
-    with open_file(str(cached_directory("sets", _SHA256, _fetch, failure, NAME) / _FILE.name), source) as stream:
+    with open_file(str(directory / _FILE.name), source) as stream:
         for record in read_records(stream, source):
             if "one-example" in name:
                 record.data["prompt"] = _LATER_EXAMPLES.sub(r"\1", record.data["prompt"])

@@ -35,11 +35,7 @@ class PinnedRepository:
 
     def root(self, source: Source) -> Path:
         """The directory of its files in the cache. Raises `ProblemFileError` if they can't be fetched."""
-
-        def failure(cache: Path, error: OSError) -> Exception:
-            return source.invalid(f"{cache}: {error.strerror or error}")
-
-        return cached_directory("sets", self.digest, self._fetch, failure, self.name)
+        return cached_directory("sets", self.digest, self._fetch, source.invalid, self.name)
 
     def _fetch(self, directory: Path) -> None:
         try:

@@ -102,7 +102,7 @@ class HeaderCache:
         lock = self._lock_if_up_to_date(directory)
         if lock is None and self._is_worth_building(includes):
             try:
-                cached_directory(KIND, key, partial(self.build, includes), cache_error, self.name)
+                cached_directory(KIND, key, partial(self.build, includes), JudgeError, self.name)
                 evict(directory, max_bytes=_MAX_BYTES)
             except (JudgeError, OSError) as error:  # only speed is lost
                 _log.debug("%s compiles without a precompiled header for %r: %s", self.name, includes, error)
@@ -149,15 +149,10 @@ def cached_files(name: str, identity: str, command: Command, run: Callable[[Comm
     if not speedups_enabled():
         return NO_DIRECTORY
     try:
-        return cached_directory("toolchains", identity, partial(_build, command, run), cache_error, name)
+        return cached_directory("toolchains", identity, partial(_build, command, run), JudgeError, name)
     except (tarfile.TarError, JudgeError, OSError) as error:
         _log.warning("%s is slower than it could be: its cached files could not be built (%s)", name, error)
         return NO_DIRECTORY
-
-
-def cache_error(cache: Path, error: OSError) -> JudgeError:
-    """The error that `cached_directory` raises if it can't write; verifiers catch it and continue without the cache."""
-    return JudgeError(f"{cache}: {error.strerror or error}")
 
 
 def _build(command: Command, run: Callable[[Command], Execution], directory: Path) -> None:

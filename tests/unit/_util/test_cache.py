@@ -15,7 +15,7 @@ def empty_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def used(hours_ago: float) -> Path:
-    directory = cached_directory("unpacked", hours_ago, lambda work: (work / "file").touch(), lambda _, error: error)
+    directory = cached_directory("unpacked", hours_ago, lambda work: (work / "file").touch(), OSError)
     os.utime(directory, (time.time() - hours_ago * 3600,) * 2)
     return directory
 

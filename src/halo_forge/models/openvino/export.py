@@ -200,7 +200,5 @@ def _export_error(error: Exception) -> EngineUnfit:
     )
 
 
-def _cache_error(cache: Path, error: OSError) -> EngineUnfit:
-    return EngineUnfit(
-        f"engine openvino keeps its graphs in {cache}: {error.strerror}; make room there, or set XDG_CACHE_HOME"
-    )
+def _cache_error(message: str) -> EngineUnfit:
+    return EngineUnfit(f"engine openvino keeps its graphs in {message}")

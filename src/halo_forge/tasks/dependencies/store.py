@@ -91,7 +91,7 @@ class Dependency:
         with exclusive_file_lock(lock, on_wait, _unwritable_error):
             if fresh or self.installed_version() is None:
                 remove_directory(self.directory)
-                cached_directory(_CACHE_KIND, self.key, self._fill, _unwritable_error)
+                cached_directory(_CACHE_KIND, self.key, self._fill, UserError)
         return self.state() or State(self.name, None, f"{self.directory} is damaged; delete it")
 
     def _fill(self, directory: Path) -> None:

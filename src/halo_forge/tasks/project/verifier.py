@@ -34,7 +34,6 @@ from halo_forge.tasks.workspaces import tool_variables
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
-from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.frameworks import messages
 from halo_forge.verifiers.frameworks.reports import Status, TestResult, lacks_test_names
 from halo_forge.verifiers.registry import all_tools
@@ -204,7 +203,7 @@ class ProjectVerifier:
                 self._reference_baselines[key] = baseline
                 if not isinstance(baseline, str):
                     with suppress(JudgeError):  # if caching fails, the next run repeats the test
-                        cached_directory(_CACHE, key, partial(_store, baseline), cache_error)
+                        cached_directory(_CACHE, key, partial(_store, baseline), JudgeError)
         baseline = self._reference_baselines[key]
         if isinstance(baseline, str):
             raise JudgeError(baseline)

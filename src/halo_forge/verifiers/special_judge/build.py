@@ -144,7 +144,7 @@ def _cached_archive(cache_key: str, context: JudgeContext, compiler: Command, pr
         (directory / _ARCHIVE).write_bytes(_compile(context, compiler, product))
 
     try:
-        directory = cached_directory("checkers", (cache_key, c_library()), fill, lambda _, error: error)
+        directory = cached_directory("checkers", (cache_key, c_library()), fill, OSError)
         archive = (directory / _ARCHIVE).read_bytes()
         if next(_build_counter) % _MAX_BUILDS_IN_MEMORY == 0:  # not every time, because `evict` reads every directory
             evict(directory, max_bytes=_CACHE_BYTES)

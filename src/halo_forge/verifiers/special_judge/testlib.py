@@ -30,9 +30,7 @@ def header() -> bytes:
             return (path / NAME if path.is_dir() else path).read_bytes()
         except OSError as error:
             raise ToolchainError(f"{VARIABLE} names {quote_path(env_value)}: {error.strerror}; name {NAME}") from error
-    return (
-        cached_directory("testlib", SHA256, _fetch, lambda _, error: _download_error(str(error))) / NAME
-    ).read_bytes()
+    return (cached_directory("testlib", SHA256, _fetch, _download_error) / NAME).read_bytes()
 
 
 def _fetch(directory: Path) -> None:
