@@ -25,7 +25,7 @@ from halo_forge.types import Answer, Execution, SampleForm
 from halo_forge.verifiers.base import JudgeContext
 
 MAX_PATCH_BYTES = 64 * MEBIBYTE
-GIT_LIMITS = ResourceLimits(
+_GIT_LIMITS = ResourceLimits(
     cpu_s=120, memory_mb=4096, output_bytes=4 * MEBIBYTE, file_mb=2048, tmp_mb=4096, processes=64, address_space=False
 )
 _MAX_FILES = 5000
@@ -37,7 +37,7 @@ _CACHES = frozenset({"__pycache__", ".pytest_cache", ".mypy_cache", ".hypothesis
 # git applies no patch with a name that Windows would take for .git, also on Linux.
 _GIT_DIRECTORY = re.compile(r"(?:^|[/\\])(?:\.git|git~1)[ .]*(?:$|[/\\:])", re.IGNORECASE)
 _IGNORE_FILE = ".gitignore"
-_STARTED = b"started"  # printed before the script first reads a file of the agent
+_STARTED = b"started"  # printed before a script first reads the patch or a file of the agent
 
 Changes = Mapping[str, File | None]
 """The new files by path; ``None`` for a deleted one."""
@@ -173,17 +173,20 @@ class _Collector:
         return run.result.decode(errors="surrogateescape")
 
     def _git(self, job: str, is_needed: Callable[[str], bool], files: Mapping[str, bytes]) -> Execution:
-        command = Command(
-            ("/bin/sh", "-c", shell_script(__package__, "patches.sh"), "patches", RESULT_PATH, job),
-            GIT_LIMITS,
-            files={**files, "start.tar": self._rules.start(is_needed)},
-            wants_result=True,
-            env={"GIT_CONFIG_NOSYSTEM": "1"},
-        )
-        run = self._context.run(command)
-        if not run.stdout.startswith(_STARTED):
-            raise JudgeError(f"git could not read the task's files: {run.failure_reason}")
-        return run
+        script = shell_script(__package__, "patches.sh")
+        return run_git_script(self._context, script, [job], {**files, "start.tar": self._rules.start(is_needed)})
+
+
+def run_git_script(
+    context: JudgeContext, script: str, arguments: Iterable[str], files: Mapping[str, bytes], stdin: bytes = b""
+) -> Execution:
+    """Run a script in a new sandbox, with the result's path as ``$1``. Raises `JudgeError` if it does not start."""
+    argv = ("/bin/sh", "-c", script, "patch", RESULT_PATH, *arguments)
+    command = Command(argv, _GIT_LIMITS, files=files, stdin=stdin, wants_result=True, env={"GIT_CONFIG_NOSYSTEM": "1"})
+    execution = context.run(command)
+    if not execution.stdout.startswith(_STARTED):
+        raise JudgeError(f"git is needed for patches, and could not read the task's files: {execution.failure_reason}")
+    return execution
 
 
 def _paths_that_fit(paths: Iterable[str], sizes: Mapping[str, int | None]) -> set[str]:

@@ -16,15 +16,13 @@ from pathlib import PurePosixPath
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.extract import Refusal
-from halo_forge.errors import JudgeError, last_line, quote
-from halo_forge.sandbox.base import RESULT_PATH, Command
-from halo_forge.tasks.patches import GIT_LIMITS
+from halo_forge.errors import quote
+from halo_forge.tasks.patches import run_git_script
 from halo_forge.tasks.project.command import encode_text, tree_archive
 from halo_forge.types import Execution, Outcome
 from halo_forge.types.project import NO_CHANGE, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 
-_STARTED = b"started"  # printed before the script reads the patch
 _UNQUOTED_PATH = re.compile(r"[ !#-\[\]-~]+")  # git writes any other path with escapes
 _WILDCARD = re.compile(r"[*?[\\]")  # characters that git's --exclude takes as a pattern
 
@@ -76,8 +74,6 @@ def apply_patch(context: JudgeContext, project: Project, patch: str) -> Patched 
     removed_tests = set(project.hidden or ()).difference(project.paths())
     hidden_paths += filter(may_be_in_patch, sorted(removed_tests))
     execution = _run_git(context, old_tree, patch, hidden_paths)
-    if not execution.stdout.startswith(_STARTED):
-        raise JudgeError(f"git is needed to apply a patch, and did not start: {last_line(execution.stderr)}")
     if execution.exit_code != 0:
         return Refusal(Outcome.BAD_EDIT, f"the patch does not apply\n{execution.stderr.decode(errors='replace')}")
     return _changes(project, old_tree, execution.result)
@@ -87,14 +83,8 @@ def _run_git(context: JudgeContext, old_tree: Tree, patch: str, skipped: Iterabl
     files = {f"old/{path}": content for path, content in old_tree.files.items()}
     executable = frozenset(f"old/{path}" for path in old_tree.executable)
     exclusions = ["--exclude=" + _WILDCARD.sub(r"\\\g<0>", path) for path in skipped]
-    command = Command(
-        ("/bin/sh", "-c", shell_script(__package__, "applying.sh"), "patch", RESULT_PATH, *exclusions),
-        GIT_LIMITS,
-        stdin=tree_archive(Tree({**files, "patch": encode_text(patch)}, executable)),
-        wants_result=True,
-        env={"GIT_CONFIG_NOSYSTEM": "1"},
-    )
-    return context.run(command)
+    archive = tree_archive(Tree({**files, "patch": encode_text(patch)}, executable))
+    return run_git_script(context, shell_script(__package__, "applying.sh"), exclusions, files={}, stdin=archive)
 
 
 def _changes(project: Project, old_tree: Tree, result: bytes) -> Patched | Refusal:
