@@ -51,7 +51,7 @@ def find_candidates(log: Log, entries: Sequence[LogEntry]) -> Candidates:
     on_main_line = [entry for entry in examined if entry.hash not in in_branches]
     eligible = [entry for entry in on_main_line if len(entry.parents) == 1 or entry.hash in log.branches]
     test_files = []
-    for paths in log.changed_by_each(eligible).values():
+    for paths in log.changed_paths(eligible).values():
         # Rust has its tests in the source files.
         tests = [path for path in paths if is_test_file(path) or path.endswith(".rs")]
         if tests and any(is_source(path, Roles()) for path in paths):

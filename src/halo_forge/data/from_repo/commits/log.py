@@ -64,30 +64,30 @@ class Log:
         output = git(self._root, "rev-list", "--max-count=1", "--encoding=UTF-8", "--format=%B", entry.hash)
         return output.decode(errors="replace").partition("\n")[2].strip()  # the first line is "commit HASH"
 
-    def changed_paths(self, entry: LogEntry) -> list[str]:
-        """The plain files that a commit adds, changes or deletes, compared with its first parent."""
-        fields = self._diff_tree(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
-        changes = zip(fields[::2], fields[1::2], strict=False)  # (":100644 100755 HASH HASH M", path)
-        plain = (path for info, path in changes if _REGULAR_FILE_MODES.issuperset(info.removeprefix(":").split()[:2]))
-        return [path for path in plain if is_storable(path) or path in self._keep_files]
+    def changed_paths(self, entries: Sequence[LogEntry]) -> dict[str, list[str]]:
+        """The plain files that each commit adds, changes or deletes, compared with its first parent, by hash.
 
-    def changed_by_each(self, entries: Sequence[LogEntry]) -> dict[str, list[str]]:
-        """The changed paths of each commit, by hash. One git call for all commits is far faster than one per commit."""
+        One git call for all commits is far faster than one per commit.
+        """
         pairs = "".join(f"{entry.hash} {entry.parents[0]}\n" for entry in entries).encode()
-        output = git(self._root, "diff-tree", "--stdin", "-r", "--relative", "--name-only", "-z", stdin=pairs)
+        output = git(self._root, "diff-tree", "--stdin", "-r", "--relative", "--raw", "-z", stdin=pairs)
+        fields = iter(output.decode(errors="surrogateescape").split("\0")[:-1])
         changed: dict[str, list[str]] = {entry.hash: [] for entry in entries}
         paths: list[str] = []
-        for field in output.decode(errors="surrogateescape").split("\0")[:-1]:
-            if field in changed:  # git prints a commit's hash, and then its paths
+        for field in fields:  # a commit's hash, and then ":100644 100755 HASH HASH M" and the path for each change
+            if field in changed:
                 paths = changed[field]
-            else:
-                paths.append(field)
+                continue
+            modes, path = field.removeprefix(":").split()[:2], next(fields)
+            if _REGULAR_FILE_MODES.issuperset(modes) and (is_storable(path) or path in self._keep_files):
+                paths.append(path)
         return changed
 
     def patch(self, entry: LogEntry, paths: Sequence[str]) -> bytes:
         """What a commit does to these files, as a patch."""
-        options = ["--patch", "--binary", "--no-ext-diff", "--no-textconv"]
-        return self._diff_tree(entry, options, paths) if paths else b""
+        diff = ["diff-tree", "-r", "--relative", "--patch", "--binary", "--no-ext-diff", "--no-textconv"]
+        commits = (entry.parents[0], entry.hash)
+        return git(self._root, "--literal-pathspecs", *diff, *commits, "--", *paths) if paths else b""
 
     def _walk_branch(self, tip: str, seen: set[str], depth: int = 0) -> list[LogEntry]:
         """The commits up to `tip` that are not `seen`, oldest first. Adds the merges among them to `branches`."""
@@ -106,10 +106,6 @@ class Log:
                 commits += branch
             commits.append(entry)
         return commits
-
-    def _diff_tree(self, entry: LogEntry, options: Sequence[str], paths: Sequence[str] = ()) -> bytes:
-        commits = (entry.parents[0], entry.hash)
-        return git(self._root, "--literal-pathspecs", "diff-tree", "-r", "--relative", *options, *commits, "--", *paths)
 
 
 def git(root: Path, *arguments: str, stdin: bytes = b"") -> bytes:

@@ -87,7 +87,7 @@ class TaskMaker:
 
         if len(entry.parents) != 1 and entry.hash not in self.log.branches:
             return left_out(Reason.MERGE if entry.parents else Reason.ROOT)
-        paths = self.log.changed_paths(entry)
+        paths = self.log.changed_paths([entry])[entry.hash]
         if all(map(is_documentation, paths)):
             return left_out(Reason.NO_SOURCE)
         before, committed = self.trees.of(entry.parents[0]), self.trees.of(entry.hash)
