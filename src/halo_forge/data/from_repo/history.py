@@ -12,11 +12,14 @@ from pathlib import Path
 
 _BLAME = re.compile(rb"^author-time (-?\d+)$", re.MULTILINE)
 _MIN_LETTERS = 12  # lines with fewer letters, such as ``else:``, may survive a rewrite by chance
+# A partial clone would download missing files, and store them in the repository.
+_NO_DOWNLOADS = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
 
 
-def git_command(root: Path, *arguments: str) -> list[str]:
-    """A git command for the directory `root` that takes no optional lock and starts no file system monitor."""
-    return ["git", "--no-optional-locks", "-c", "core.fsmonitor=", "-C", str(root), *arguments]
+def run_git(root: Path, *arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    """Run git in the directory `root`. It takes no optional lock, starts no file system monitor and fetches nothing."""
+    command = ["git", "--no-optional-locks", "-c", "core.fsmonitor=", "-C", str(root), *arguments]
+    return subprocess.run(command, input=stdin, capture_output=True, env=os.environ | _NO_DOWNLOADS, check=False)
 
 
 class History:
@@ -40,6 +43,8 @@ class History:
             self.why_no_dates = self.refusal or "git tracks no file there; name a clone, or leave --since out"
         elif self.is_shallow:
             self.why_no_dates = "it is a shallow clone, in which old lines look new; run git fetch --unshallow there"
+        elif self._git("config", "--get-regexp", r"\.partialclonefilter$", "^(blob:none|tree:)"):
+            self.why_no_dates = "it is a partial clone, which lacks old versions of files; clone it without --filter"
         self._line_times = functools.cache(self._blame)
 
     def directories_above(self) -> Sequence[Path]:
@@ -65,7 +70,7 @@ class History:
         if not any(os.path.lexists(directory / ".git") for directory in (self._root, *self._root.parents)):
             return None
         try:
-            process = subprocess.run(git_command(self._root, "rev-parse"), capture_output=True, check=False)
+            process = run_git(self._root, "rev-parse")
         except OSError as error:
             return f"git cannot be started ({error.strerror}); install it"
         message = " ".join(process.stderr.decode(errors="replace").removeprefix("fatal: ").split())
@@ -80,8 +85,8 @@ class History:
 
     def _git(self, *arguments: str) -> bytes:
         """The output of git; empty if it fails or is missing."""
-        command = git_command(self._root, *arguments)
         try:
-            return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True).stdout
-        except (OSError, subprocess.CalledProcessError):
+            process = run_git(self._root, *arguments)
+        except OSError:
             return b""
+        return process.stdout if process.returncode == 0 else b""

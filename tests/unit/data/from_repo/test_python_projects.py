@@ -107,3 +107,18 @@ def test_a_package_that_only_old_commits_need_is_named_once() -> None:
     lost, left_out = MissingPackages(), LeftOut(id="a", reason=Reason.TESTS_DO_NOT_RUN, detail=detail)
     notes = [lost.record_failure(left_out) or "" for _ in range(5)]
     assert ["'flask_allows', which is missing" in note for note in notes] == [False, False, True, False, False]
+
+
+def test_dating_lines_downloads_nothing_into_a_partial_clone(tmp_path: Path) -> None:
+    origin, clone = tmp_path / "origin", tmp_path / "clone"
+    commit(origin, "Add a", {"a.py": "a = 1\n"})
+    commit(origin, "Add b", {"a.py": "a = 1\nb = 2\n"})
+    git(origin, "config", "uploadpack.allowFilter", "true")
+    git(tmp_path, "clone", "--quiet", "--filter=blob:none", origin.as_uri(), str(clone))
+    files = set(clone.rglob("*"))
+
+    history = History(clone)
+    assert history.date_written("a.py", 1, ["a = 1"]) is None
+    assert "clone it without --filter" in str(history.why_no_dates)
+    assert set(clone.rglob("*")) == files
+    assert History(origin).date_written("a.py", 1, ["a = 1"]) is not None

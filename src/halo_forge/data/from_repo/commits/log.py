@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 import hashlib
-import os
-import subprocess
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from pathlib import Path
 
 from halo_forge.data.from_repo.files import is_secret
-from halo_forge.data.from_repo.history import git_command
+from halo_forge.data.from_repo.history import run_git
 from halo_forge.errors import UserError, last_line, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT
 from halo_forge.types.project import is_safe_relative_path
 
 _REGULAR_FILE_MODES = frozenset({"000000", "100644", "100755"})  # 000000 is git's mode for a missing file
 _MAX_BRANCH_DEPTH = 20  # people who pull from each other can nest branches to any depth
-# A partial clone would download missing files, and store them in the repository.
-_NO_DOWNLOADS = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,8 +106,7 @@ class Log:
 
 def git(root: Path, *arguments: str, stdin: bytes = b"") -> bytes:
     """The output of git in the directory `root`. Raises `UserError` if it fails."""
-    command = git_command(root, *arguments)
-    process = subprocess.run(command, input=stdin, capture_output=True, env=os.environ | _NO_DOWNLOADS, check=False)
+    process = run_git(root, *arguments, stdin=stdin)
     if process.returncode != 0:
         raise history_error(root, last_line(process.stderr))
     return process.stdout
