@@ -38,12 +38,12 @@ from scipy.stats import fisher_exact
 
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.jsonl import parse_stored, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.results.failure_facts import FactCount, count_facts, outline_of
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, RunFiles, Times, read_samples_file
 from halo_forge.store.files import lock, unlock
-from halo_forge.store.lines import encode_document, encode_judged, encode_line
+from halo_forge.store.lines import decode_as, encode_document, encode_judged, encode_line
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
@@ -145,7 +145,7 @@ def print_facts(problems: ProblemSet, judged: list[JudgedSample]) -> None:
     outlines = []
     anywhere = FactCount()
     for problem, one in zip(problems.problems, judged, strict=True):
-        outline = outline_of(one.sample, one.verdict, parse_stored(to_stored(problem)))
+        outline = outline_of(one.sample, one.verdict, decode_as(StoredProblem, encode_line(to_stored(problem))))
         assert outline is not None
         assert one.sample.episode is not None
         outlines.append((outline, one.verdict))

@@ -16,7 +16,6 @@ from itertools import filterfalse, islice
 from pathlib import Path, PurePosixPath
 from typing import Annotated, TypeVar
 
-import msgspec
 from pydantic import AliasChoices, BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source, open_file, read_records
@@ -395,6 +394,7 @@ class StoredProblem:
 
 
 def to_stored(problem: Problem) -> JSONObject:
+    """A line of a run's file of problems, which is read back as a `StoredProblem`."""
     cases = list(_first_cases(problem))
     work = stored_work(problem)
     fields: JSONObject = {
@@ -412,14 +412,6 @@ def to_stored(problem: Problem) -> JSONObject:
         "tests_to_fix": list(work.tests_to_fix),
     }
     return {name: value for name, value in fields.items() if value not in (None, [], 0)}
-
-
-def parse_stored(fields: JSONObject) -> StoredProblem:
-    """The inverse of `to_stored`. Raises ValueError if the object has a different structure."""
-    try:
-        return msgspec.convert(fields, StoredProblem)
-    except msgspec.ValidationError as error:
-        raise ValueError(f"not a problem of a run: {error}") from error
 
 
 def _truncate_optional(text: str | None) -> str | None:

@@ -11,12 +11,13 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
-from halo_forge.problems.jsonl import StoredProblem, parse_stored
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
@@ -24,7 +25,7 @@ from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.identity import read_identity
-from halo_forge.store.lines import decode_line, intact_lines
+from halo_forge.store.lines import decode_as, decode_line, intact_lines
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -111,7 +112,7 @@ def evidence_of(result: Result, *, max_chars: int = _MAX_ANSWER_CHARS) -> Result
 
 def stored_problems(files: RunFiles) -> dict[str, StoredProblem]:
     """The problems that a run has stored, by id, as far as they can be read. `prompt_gaps` reports the others."""
-    problems = intact_lines(files.problems, lambda raw: parse_stored(decode_line(raw)))
+    problems = intact_lines(files.problems, partial(decode_as, StoredProblem))
     with suppress(OSError):
         return {problem.id: problem for problem in problems}
     return {}

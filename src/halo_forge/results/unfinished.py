@@ -11,6 +11,7 @@ import os
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
@@ -18,7 +19,7 @@ from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quot
 from halo_forge.metrics import Metric
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.jsonl import StoredProblem, parse_stored
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
@@ -28,7 +29,7 @@ from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.identity import earlier_times, read_identity
-from halo_forge.store.lines import decode_line, intact_lines
+from halo_forge.store.lines import decode_as, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
 from halo_forge.types import CustomTest, Feedback, JSONObject, Problem, SamplingOverrides
@@ -113,7 +114,7 @@ class RunWatch:
         self._stamp = stamp_of(self.files.pending)  # a new session, which may request other samples, changes it
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
-        lines = intact_lines(self.files.problems, lambda raw: parse_stored(decode_line(raw)))
+        lines = intact_lines(self.files.problems, partial(decode_as, StoredProblem))
         stored = {problem.id: problem for problem in lines}
         self._problems = {facts.id: _bare_problem(facts, stored.get(facts.id)) for facts in self._pending.problems}
         self._summary = Summary(self._pending.problems, earlier_times(identity))

@@ -15,7 +15,7 @@ from halo_forge.metrics import Metric
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.jsonl import parse_stored
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.hardware.session import encode_session
@@ -33,7 +33,7 @@ from halo_forge.runs.resume import FINGERPRINT, started_run
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
-from halo_forge.store.lines import decode_line, intact_lines, read_lines, read_samples_file
+from halo_forge.store.lines import decode_as, decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
@@ -81,7 +81,7 @@ class _ShardResult:
             raise ResultFileError(f"{path} is not complete: it lacks {pluralise(missing, 'sample')}; {_RESUME_ADVICE}")
 
         try:
-            ids = {parse_stored(decode_line(line)).id for line in read_lines(files.problems)}
+            ids = {decode_as(StoredProblem, line).id for line in read_lines(files.problems)}
         except ValueError:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
 

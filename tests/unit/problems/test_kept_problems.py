@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from halo_forge._util.truncate import CUT, truncate
 from halo_forge.problems import load_problems
-from halo_forge.problems.jsonl import StoredProblem, parse_stored, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
+from halo_forge.store.lines import decode_as, encode_line
 from halo_forge.types import Case, Language, Problem
 
 
 def back(problem: Problem) -> StoredProblem:
-    return parse_stored(json.loads(json.dumps(to_stored(problem))))
+    return decode_as(StoredProblem, encode_line(to_stored(problem)))
 
 
 def test_problems_come_back() -> None:
@@ -45,5 +44,5 @@ def test_only_long_texts_are_cut() -> None:
      {"id": "a", "prompt": "", "language": "c", "cases": 5}, {"id": "a", "prompt": "", "language": "c", "tests": []}],
 )  # fmt: skip
 def test_something_else(fields: dict[str, object]) -> None:
-    with pytest.raises(ValueError, match="not a problem of a run"):
-        parse_stored(fields)
+    with pytest.raises(ValueError, match=r"missing required field|Expected"):
+        decode_as(StoredProblem, encode_line(fields))

@@ -8,13 +8,14 @@ from pathlib import Path
 import pytest
 
 import halo_forge as hf
-from halo_forge.problems.jsonl import StoredProblem, parse_stored, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.problems.references import changed_files
 from halo_forge.report.console import TextConsole
 from halo_forge.report.terminal import render
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts, outline_of
 from halo_forge.results.inspecting import Overview
 from halo_forge.store import JudgedSample, Times
+from halo_forge.store.lines import decode_as, encode_line
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.types.project import Instance
@@ -31,7 +32,7 @@ def patch(*paths: str) -> str:
 
 
 INSTANCE = Instance("p", "a/b", "abcdef0", patch("src/a.py"), "", ("test_new", "test_other"), ("test_old",), "")
-STORED = parse_stored(to_stored(Problem("p", "Fix it.", Language.PYTHON, instance=INSTANCE)))
+STORED = decode_as(StoredProblem, encode_line(to_stored(Problem("p", "Fix it.", Language.PYTHON, instance=INSTANCE))))
 
 
 def outline(

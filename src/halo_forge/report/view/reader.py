@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.problems.jsonl import StoredProblem, parse_stored
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
 from halo_forge.results.companion_files import (
@@ -28,7 +28,7 @@ from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, stamp
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.following import StoreFollower, Tail, line_at
-from halo_forge.store.lines import decode_judged, decode_line
+from halo_forge.store.lines import decode_as, decode_judged
 from halo_forge.types import Sample, SampleKey, Verdict
 from halo_forge.types.episode import EpisodeProgress
 
@@ -234,7 +234,7 @@ def _without_texts(sample: Sample) -> Sample:
 
 
 def _decode_problem(raw: bytes) -> StoredProblem:
-    return parse_stored(decode_line(raw))
+    return decode_as(StoredProblem, raw)
 
 
 def _texts_of_line(raw: bytes) -> Iterator[str | None]:
