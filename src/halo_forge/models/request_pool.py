@@ -18,6 +18,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, TypeVar
 
 from halo_forge.models.messages import Reply, Request, ready_request
@@ -26,6 +27,24 @@ T = TypeVar("T")
 
 POLL_S = 0.1  # interval at which `cancel` and the requests are checked while no sample is finished
 JOIN_TIMEOUT_S = 1.0  # how long to wait for threads and tasks to end
+
+
+def start_thread(
+    name: str, work: Callable[[], None], report: Callable[[BaseException | None], None]
+) -> threading.Thread:
+    """Start a thread that does `work`, and then reports its exception or ``None``."""
+
+    def run() -> None:
+        try:
+            work()
+        except BaseException as error:  # raised again in the consumer's thread
+            report(error)
+        else:
+            report(None)
+
+    thread = threading.Thread(target=run, name=f"halo-forge-{name}", daemon=True)
+    thread.start()
+    return thread
 
 
 @dataclass(eq=False)
@@ -111,15 +130,7 @@ class ThreadRequestPool(RequestPool):
     def _launch(self, request: Request) -> None:
         self._in_prefill = True
         self._threads = [thread for thread in self._threads if thread.is_alive()]
-        thread = threading.Thread(target=self._run, args=(request,), name="halo-forge-request", daemon=True)
-        self._threads.append(thread)
-        thread.start()
-
-    def _run(self, request: Request) -> None:
-        try:
-            self._answer(request, self)
-        except BaseException as error:
-            self._done.put(error)  # raised again in the consumer's thread
+        self._threads.append(start_thread("request", partial(self._answer, request, self), self._done.put))
 
     def _stop(self) -> None:
         deadline = time.monotonic() + JOIN_TIMEOUT_S

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from halo_forge.errors import EngineError, ModelError, first_line
 from halo_forge.models.base import Capabilities, split_requests
@@ -22,6 +23,7 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
+from halo_forge.models.request_pool import start_thread
 from halo_forge.types import JSONObject, SampleKey
 
 _log = logging.getLogger(__name__)
@@ -131,7 +133,7 @@ class _Dispatcher:
 
     def samples(self) -> Iterator[Reply]:
         for engine in self._engines:
-            threading.Thread(target=self._serve, args=(engine,), name="halo-forge-server", daemon=True).start()
+            start_thread("server", partial(self._serve, engine), self._put)
         active_threads = len(self._engines)
         failure: EngineError | None = None
         try:
@@ -158,8 +160,7 @@ class _Dispatcher:
             self._stopped.set()
 
     def _serve(self, engine: OpenAIEngine) -> None:
-        """Send requests to one server until none is left. Its last item in the queue is an exception or ``None``."""
-        result: BaseException | None = None
+        """Send requests to one server until none is left."""
         try:
             while self._wait_for_request(engine):
                 try:
@@ -171,12 +172,10 @@ class _Dispatcher:
                         raise
                 finally:
                     self._requeue(engine)
-        except BaseException as error:
-            result = error
-        with self._condition:
-            self._healthy_engines.remove(engine)
-            self._condition.notify_all()
-        self._put(result)
+        finally:
+            with self._condition:
+                self._healthy_engines.remove(engine)
+                self._condition.notify_all()
 
     def _generate_on(self, engine: OpenAIEngine) -> None:
         for sample in engine.reply(self._assigned_requests(engine), self._stopped):

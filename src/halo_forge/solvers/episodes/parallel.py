@@ -17,6 +17,7 @@ from functools import partial
 
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo, split_requests
 from halo_forge.models.messages import Reply, Request
+from halo_forge.models.request_pool import start_thread
 from halo_forge.solvers.episodes.request_queue import POLL_S, RequestQueue
 from halo_forge.solvers.episodes.watching import FIRST_EPISODES, stop_if_all_refused
 from halo_forge.types import Problem, Sample
@@ -72,8 +73,8 @@ class ParallelEpisodes:
                     return
                 results.put(self.play(request_queue.ask, request.problem, request.first_index, lane))
 
-        engine_thread = _start_thread(request_queue.serve, results.put)
-        workers = [_start_thread(partial(play, lane), results.put) for lane in range(self.count)]
+        engine_thread = start_thread("agent", request_queue.serve, results.put)
+        workers = [start_thread("agent", partial(play, lane), results.put) for lane in range(self.count)]
         try:
             running_workers = len(workers)
             while running_workers and not cancel.is_set():
@@ -95,19 +96,3 @@ class ParallelEpisodes:
 
     def close(self) -> None:
         """Do nothing: the caller closes the engine."""
-
-
-def _start_thread(work: Callable[[], None], report: Callable[[BaseException | None], None]) -> threading.Thread:
-    """Start a thread that does `work`, and then reports its exception or ``None``."""
-
-    def run() -> None:
-        try:
-            work()
-        except BaseException as error:  # raised again in the consumer's thread
-            report(error)
-        else:
-            report(None)
-
-    thread = threading.Thread(target=run, name="halo-forge-agent", daemon=True)
-    thread.start()
-    return thread
