@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import functools
 import hashlib
-import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -15,7 +14,7 @@ from pathlib import Path
 from weakref import WeakValueDictionary
 
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
-from halo_forge.errors import HaloForgeError, ResultFileError, quote_path
+from halo_forge.errors import HaloForgeError
 from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_served_html
 from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
@@ -26,7 +25,7 @@ from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
 from halo_forge.results.companion_files import ResultEvidence, files_of_result, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
-from halo_forge.store.lines import decode_judged
+from halo_forge.store.lines import decode_judged, parse_json
 from halo_forge.types import JSONObject
 
 INTERVAL_S = 2.0  # between two polls of a page
@@ -242,8 +241,6 @@ def _raft_run(path: Path) -> RaftRun | None:
     """Read `path` as the summary of a RAFT run; ``None`` if it is not one."""
     if path.name != RAFT_SUMMARY or not path.exists():
         return None
-    try:
-        summary = json.loads(path.read_bytes())
+    with summary_errors(path):
+        summary = parse_json(path.read_bytes())
         return read_run(summary) if is_summary(summary) else None
-    except (KeyError, TypeError, ValueError, AttributeError, IndexError, RecursionError):
-        raise ResultFileError(f"{quote_path(str(path))} is damaged; run the command of its run again") from None
