@@ -95,9 +95,9 @@ def _real(path: str | Path) -> Path:
     return Path(os.path.realpath(path))
 
 
-def read_document(path: Path) -> JSONObject:
+def read_document(path: Path, max_bytes: int = _MAX_DOCUMENT_BYTES) -> JSONObject:
     """The JSON object in a file that may be anything. Raises `ValueError` if it is none."""
-    if not path.is_file() or path.stat().st_size > _MAX_DOCUMENT_BYTES:
+    if not path.is_file() or path.stat().st_size > max_bytes:
         raise ValueError(f"{path} is not a document")
     return decode_line(path.read_bytes())
 

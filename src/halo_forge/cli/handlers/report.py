@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
@@ -175,10 +174,8 @@ def find_summary(path: str) -> tuple[Path, JSONObject] | None:
     """The RAFT summary in a file or a run's directory. If it is ``None``, loading `path` as results reports errors."""
     file = RunPaths(Path(path)).summary if Path(path).is_dir() else Path(path)
     try:
-        if not file.is_file() or file.stat().st_size > _MAX_SUMMARY_BYTES:
-            return None
-        data = json.loads(file.read_bytes())
-    except (OSError, ValueError, RecursionError):
+        data = read_document(file, _MAX_SUMMARY_BYTES)
+    except (OSError, ValueError):
         return None
     return (file, data) if is_summary(data) else None
 
