@@ -73,7 +73,7 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
             continue
         files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
         for file in files:
-            run = _unfinished_run(file) if unfinished else None  # x.json and x.samples.jsonl may name the same run
+            run = unfinished_run(file) if unfinished else None  # x.json and x.samples.jsonl may name the same run
             if (real_path := os.path.realpath(file if run is None else run.result)) in seen:
                 continue
             seen.add(real_path)
@@ -112,7 +112,8 @@ def is_unordered(sources: Sequence[ResultSource]) -> bool:
     return is_one_folder or is_shell_pattern(sources)
 
 
-def _unfinished_run(path: str) -> RunFiles | None:
+def unfinished_run(path: str) -> RunFiles | None:
+    """The files of the run at `path`, if it is running or was stopped."""
     files = files_of_run(path) or files_of_run(os.path.realpath(path))  # a link, such as "latest.json"
     return files if files is not None and state_of(files) is not None else None
 
@@ -130,7 +131,7 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
         if (run := files_of_run(path)) is not None and not run.result.exists():
             loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return
-    if (run := _unfinished_run(path)) is not None:
+    if (run := unfinished_run(path)) is not None:
         if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
             raise _unfinished_error(read_unfinished(run))
         loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")

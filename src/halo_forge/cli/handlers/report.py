@@ -19,12 +19,11 @@ from halo_forge.report.figures import figures, is_our_figure
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
-from halo_forge.results.find import is_unordered, with_unique_names
+from halo_forge.results.find import is_unordered, unfinished_run, with_unique_names
 from halo_forge.results.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
-from halo_forge.results.unfinished import files_of_run, state_of
 from halo_forge.runs.fields import parse_ks
 from halo_forge.runs.outputs import check_writable, page_output, safe_name, validate_figures_folder, write_file
 from halo_forge.store.lines import encode_document
@@ -81,8 +80,8 @@ def _output_format(options: ReportOptions) -> OutputFormat | None:
 
 def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result], Overview | None]:
     """The results at `paths`. A single unfinished run that is shown as a table also comes with its overview."""
-    files = files_of_run(paths[0]) if is_table and len(paths) == 1 else None
-    if files is not None and state_of(files) is not None:  # it is running, or was stopped
+    files = unfinished_run(paths[0]) if is_table and len(paths) == 1 else None
+    if files is not None:
         result, overview = overview_of_unfinished(files)
         return with_unique_names([result]), overview
     loaded = load_results(paths, unfinished=True)
