@@ -15,7 +15,7 @@ import re
 import shlex
 import sys
 import threading
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
 
@@ -148,6 +148,16 @@ def reword_options_in_errors(keywords: Mapping[str, str]) -> Iterator[None]:
     except HaloForgeError as error:
         error.args = (options_to_keywords(str(error), keywords),)
         raise
+
+
+@contextmanager
+def os_errors(make_error: Callable[[str], Exception], what: str, advice: str = "") -> Iterator[None]:
+    """Turn an `OSError` into the error that `make_error` makes of ``WHAT: the system's reason; ADVICE``."""
+    try:
+        yield
+    except OSError as error:
+        message = f"{what}: {error.strerror or error}"
+        raise make_error(f"{message}; {advice}" if advice else message) from error
 
 
 def last_line(output: bytes) -> str:

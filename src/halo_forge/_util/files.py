@@ -28,7 +28,7 @@ from halo_forge._util.json_errors import describe_json_error, trailing_comma
 from halo_forge._util.records import Item as Item
 from halo_forge._util.records import Record as Record  # re-exported, because every reader needs these too
 from halo_forge._util.records import Source as Source
-from halo_forge.errors import UserError, closest, json_type, quote_path
+from halo_forge.errors import UserError, closest, json_type, os_errors, quote_path
 
 GZIP_MAGIC = b"\x1f\x8b"
 UTF_16_MARKS = (b"\xff\xfe", b"\xfe\xff")
@@ -51,10 +51,8 @@ def open_file(
         wanted: the kind of file that is expected, for the same message.
     """
     with _open(path, source, names, wanted) as stream:
-        try:
+        with os_errors(source.invalid, "cannot be read", "check what it is"):
             magic = stream.peek(4)[:4]
-        except OSError as error:
-            raise source.invalid(f"cannot be read: {error.strerror}; check what it is") from None
         if magic in _UNSUPPORTED_FORMATS:
             raise source.invalid(_UNSUPPORTED_FORMATS[magic])
         if magic.startswith(GZIP_MAGIC):

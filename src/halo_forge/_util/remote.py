@@ -26,7 +26,7 @@ from weakref import WeakValueDictionary
 
 from halo_forge import errors
 from halo_forge._util.child import Child, after_fork, python_module
-from halo_forge.errors import HaloForgeError, HostLost, JudgeError, first_line, stop_if_cancelled
+from halo_forge.errors import HaloForgeError, HostLost, JudgeError, first_line, os_errors, stop_if_cancelled
 
 _POLL_S = 0.1  # how soon a caller notices that it was cancelled
 _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own children
@@ -147,10 +147,8 @@ class RemoteObject(ChildConnection):
         """
         self._call_numbers = itertools.count(_FACTORY_CALL + 1)
         self._pending: dict[int, Future[Any]] = {}
-        try:
+        with os_errors(JudgeError, "no process can be started for the episodes"):
             super().__init__(*start_connected(__name__, factory, grace_s=_GRACE_S, cwd=cwd))
-        except OSError as error:
-            raise JudgeError(f"no process can be started for the episodes: {error.strerror}") from error
         self._outgoing.put(pickle.dumps(arguments))
 
     def call(self, method: str, *arguments: object, cancel: threading.Event | None = None) -> Any:

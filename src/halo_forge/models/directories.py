@@ -23,7 +23,7 @@ from pathlib import Path
 import yaml
 
 from halo_forge._util.cache import file_sha256
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, os_errors
 from halo_forge.models import hub
 from halo_forge.models.base import ModelInfo, is_hub_id
 
@@ -114,10 +114,8 @@ class Checkpoint:
 
 
 def _sha256(file: Path) -> str:
-    try:
+    with os_errors(ModelError, str(file)):
         return file_sha256(file)
-    except OSError as error:
-        raise ModelError(f"{error.filename}: {error.strerror}") from error
 
 
 def _sha256_of_all(files: Iterable[Path]) -> str:

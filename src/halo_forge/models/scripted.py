@@ -21,7 +21,7 @@ from typing import Any
 
 from halo_forge._util.json_errors import describe_json_error
 from halo_forge.answers.extract.early_stop import ProgramEnd
-from halo_forge.errors import EngineError, ModelError
+from halo_forge.errors import EngineError, ModelError, os_errors
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
@@ -53,10 +53,8 @@ class ScriptedSampler:
 
     @classmethod
     def from_file(cls, path: Path, settings: SamplingSettings) -> ScriptedSampler:
-        try:
+        with os_errors(ModelError, str(path), f"write {PREFIX}FILE with a file of answers"):
             content = path.read_bytes()
-        except OSError as error:
-            raise ModelError(f"{path}: {error.strerror}; write {PREFIX}FILE with a file of answers") from error
         lines = [_parse_line(path, number, raw) for number, raw in enumerate(content.splitlines(), 1) if raw.strip()]
         if not lines:
             raise ModelError(f"{path}: there is no answer in it; write one JSON object a line: 'problem_id' and 'text'")

@@ -17,7 +17,7 @@ from typing import IO, Any
 
 from halo_forge._util.cache import part_directory
 from halo_forge._util.lru import LruCache
-from halo_forge.errors import ProblemFileError
+from halo_forge.errors import ProblemFileError, os_errors
 from halo_forge.types import Problem, TestStyle
 
 _MIN_BYTES = 2048  # smaller tests stay in memory
@@ -52,7 +52,8 @@ class Spill:
     def _append(self, content: bytes) -> Callable[[], Any]:
         """Write a pickled value to the file, and return the function that loads it."""
         directory = part_directory("tests")
-        try:
+        advice = "make room there, set XDG_CACHE_HOME, or use --limit"
+        with os_errors(ProblemFileError, f"{directory}: no place for the tests of a large set", advice):
             if self._file is None or self._load is None:
                 directory.mkdir(parents=True, exist_ok=True)
                 self._file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  # closed with its last problem
@@ -61,9 +62,6 @@ class Spill:
             offset = self._file.tell()
             self._file.write(content)
             self._file.flush()
-        except OSError as error:
-            what = f"{directory}: no place for the tests of a large set: {error.strerror}"
-            raise ProblemFileError(f"{what}; make room there, set XDG_CACHE_HOME, or use --limit") from None
         return partial(self._load, offset, len(content))
 
 

@@ -20,7 +20,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.errors import JudgeError, SandboxError
+from halo_forge.errors import JudgeError, SandboxError, os_errors
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, RESULT_PATH, WORKDIR, Command, ResourceLimits
 from halo_forge.sandbox.zygote.syscalls import memfd_create, seal
 from halo_forge.types import Execution
@@ -43,13 +43,9 @@ def environment(command: Command, workdir: str = WORKDIR) -> dict[str, str]:
     return {"PATH": PATH, "PWD": workdir, "HOME": workdir, "TMPDIR": workdir, "LC_ALL": "C.UTF-8", **command.env}
 
 
-@contextlib.contextmanager
-def judge_errors(what: str = "the sandbox failed") -> Iterator[None]:
+def judge_errors(what: str = "the sandbox failed") -> contextlib.AbstractContextManager[None]:
     """Turn an `OSError` into a `JudgeError` whose message starts with `what`."""
-    try:
-        yield
-    except OSError as error:
-        raise JudgeError(f"{what}: {error.strerror}") from error
+    return os_errors(JudgeError, what)
 
 
 class Descriptors:
@@ -237,11 +233,9 @@ class UidSlots:
         self._idle_slots: list[tuple[int, int]] = []  # (slot, locked descriptor)
         self._lock = threading.Lock()
         self._owner_pid = os.getpid()
-        try:
+        with os_errors(SandboxError, f"cannot make {directory} for sandbox user ids"):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             status = directory.stat()
-        except OSError as error:
-            raise SandboxError(f"cannot make {directory} for sandbox user ids: {error.strerror}") from error
         if status.st_uid != os.geteuid() or status.st_mode & 0o022:
             raise SandboxError(f"{directory} can be written by others; remove it and run again")
 

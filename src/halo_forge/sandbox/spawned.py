@@ -22,7 +22,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from halo_forge.errors import JudgeError, SandboxError
+from halo_forge.errors import JudgeError, SandboxError, os_errors
 from halo_forge.sandbox import proc, reset
 from halo_forge.sandbox.environment import find_tool
 from halo_forge.sandbox.zygote.messages import readable
@@ -167,7 +167,7 @@ class Guard:
         argv = [sys.executable, "-I", "-S", "-c", _SWEEP_CODE, str(Path(__file__).parents[1]), f"{MARK}={self.mark}"]
         if directory is not None:
             argv.append(str(directory))
-        try:
+        with os_errors(SandboxError, "/bin/sh can't be started as the sandbox's guard"):
             self._process = subprocess.Popen(
                 ["/bin/sh", "-c", _GUARD_SCRIPT, "guard", *argv],
                 stdin=subprocess.PIPE,
@@ -176,8 +176,6 @@ class Guard:
                 cwd="/",
                 start_new_session=True,  # so that Ctrl-C does not reach it
             )
-        except OSError as error:
-            raise SandboxError(f"/bin/sh can't be started as the sandbox's guard: {error.strerror}") from error
 
     def job_mark(self) -> str:
         """A value of `MARK` for one job. It starts with the sandbox's mark, and is never a prefix of another job's."""

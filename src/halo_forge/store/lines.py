@@ -14,7 +14,7 @@ from typing import Annotated, Any, TypeVar
 
 import msgspec
 
-from halo_forge.errors import SampleFileError
+from halo_forge.errors import SampleFileError, os_errors
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
 from halo_forge.types.episode import Episode
 from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
@@ -180,7 +180,7 @@ def read_samples_file(path: Path) -> Iterator[JudgedSample]:
         SampleFileError: the file cannot be read, or a line is not a judged sample. Raised during iteration.
     """
     seen = SampleKeys()
-    try:
+    with os_errors(SampleFileError, f"cannot read {path}"):
         for number, raw in enumerate(read_lines(path), start=1):
             try:
                 judged = decode_judged(raw)
@@ -190,8 +190,6 @@ def read_samples_file(path: Path) -> Iterator[JudgedSample]:
                 raise SampleFileError(f"{path}:{number}: not a judged sample: {error}") from error
             if seen.add_new(judged.sample.key):
                 yield judged
-    except OSError as error:
-        raise SampleFileError(f"cannot read {path}: {error.strerror}") from error
 
 
 def read_lines(path: Path) -> Iterator[bytes]:

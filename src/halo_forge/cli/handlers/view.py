@@ -11,7 +11,7 @@ import typer
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.tools import VIEW_PORT, ViewOptions
 from halo_forge.cli.terminal import note, stoppable
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, os_errors
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.server import HOST, ViewServer
 from halo_forge.report.view.site import Site
@@ -42,7 +42,5 @@ def _open_server(site: Site, port: int | None) -> ViewServer:
     if port is None:
         with suppress(OSError):
             return ViewServer(site, VIEW_PORT)
-    try:
+    with os_errors(UserError, f"cannot listen on port {port or 0}", "choose another --port"):
         return ViewServer(site, port or 0)  # 0 takes any free port
-    except OSError as error:
-        raise UserError(f"cannot listen on port {port or 0}: {error.strerror}; choose another --port") from None

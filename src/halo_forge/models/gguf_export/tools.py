@@ -13,7 +13,7 @@ from importlib.metadata import version
 from pathlib import Path
 
 from halo_forge._util.child import run_child
-from halo_forge.errors import ModelError, did_you_mean, last_line, pip_install, stop_if_cancelled
+from halo_forge.errors import ModelError, did_you_mean, last_line, os_errors, pip_install, stop_if_cancelled
 
 QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
 NO_PREDICTION_LAYERS = "--no-mtp"  # the converter's option to omit the layers for multi-token prediction
@@ -97,10 +97,8 @@ class LlamaCppTools:
 
     def _run(self, command: Sequence[str]) -> tuple[int, bytes]:
         """A program's exit status and all its output."""
-        try:
+        with os_errors(ModelError, f"{command[0]} does not start", "install llama.cpp again"):
             process = run_child(command, lambda: stop_if_cancelled(self.cancel))
-        except OSError as error:
-            raise ModelError(f"{command[0]} does not start: {error.strerror}; install llama.cpp again") from error
         return process.returncode, process.stdout + process.stderr
 
 

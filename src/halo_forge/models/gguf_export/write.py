@@ -24,7 +24,7 @@ import gguf
 import numpy as np
 from gguf.utility import SafetensorsLocal
 
-from halo_forge.errors import ModelError, first_line
+from halo_forge.errors import ModelError, first_line, os_errors
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import (
     ADAPTER_FILE,
@@ -70,14 +70,12 @@ def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer
     require_training_packages(_PACKAGES, f"writing {target} needs")
     if (directory / ADAPTER_FILE).is_file():
         raise ModelError(f"{directory} is an adapter; give the directory of the merged weights")
-    try:
+    with os_errors(ModelError, str(target), "make room, or choose another place"):
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=target.parent, prefix=f".{target.name}-") as staging:
             partial = Path(staging, target.name)
             _write_and_verify(directory, partial, file_type, tokenizer_from)
             move_over(partial, target)
-    except OSError as error:
-        raise ModelError(f"{target}: {error.strerror or error}; make room, or choose another place") from error
 
 
 def write_known_model(directory: Path, target: Path, file_type: str) -> None:

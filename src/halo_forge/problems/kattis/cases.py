@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
+from halo_forge.errors import os_errors
 from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
 from halo_forge.types import Case, JSONObject
 
@@ -38,10 +39,8 @@ def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterat
     if len(group.relative_to(package.path).parts) > _MAX_DEPTH:
         raise PackageError("the links between the groups in data/ form a loop; remove one")
     settings = _settings(package, group, inherited)
-    try:
+    with os_errors(PackageError, f"{package.name(group)} can't be read"):
         members = sorted(path for path in group.iterdir() if path.suffix == ".in" or path.is_dir())
-    except OSError as error:
-        raise PackageError(f"{package.name(group)} can't be read: {error.strerror}") from error
     full_score = _full_score(package, group, settings, len(members))
     for path in members:
         if path.name.startswith("."):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
 from halo_forge._util.files import Source, open_file, read_records, read_text
-from halo_forge.errors import SampleFileError, quote
+from halo_forge.errors import SampleFileError, os_errors, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples.formats import GivenSample, ProblemIds, list_format_key, read_file, text_answer
 from halo_forge.types import SampleForm
@@ -85,11 +85,8 @@ def _is_multipl_e(file: Path) -> bool:
 
 
 def _entries(folder: Path, source: Source) -> list[Path]:
-    try:
+    with os_errors(source.invalid, f"{quote(folder.name)} cannot be looked into", "check its permissions"):
         return sorted(folder.iterdir())
-    except OSError as error:
-        message = f"{quote(folder.name)} cannot be looked into: {error.strerror}; check its permissions"
-        raise source.invalid(message) from None
 
 
 def _relative(path: str, file: Path) -> str:

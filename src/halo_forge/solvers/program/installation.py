@@ -19,7 +19,7 @@ from importlib import metadata
 from pathlib import Path
 
 from halo_forge._util.cache import cache_root, file_sha256
-from halo_forge.errors import ToolchainError, quote_path
+from halo_forge.errors import ToolchainError, os_errors, quote_path
 from halo_forge.solvers.program.definition import Program
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE
@@ -129,11 +129,8 @@ def _inspect_executable(path: Path, program: Program) -> _Executable:
 
 def _interpreter(file: Path, program: Program) -> list[str]:
     """The path and the arguments of a script's interpreter; empty for any other file."""
-    try:
-        with file.open("rb") as stream:
-            start = stream.read(_SHEBANG_BYTES)
-    except OSError as error:
-        raise ToolchainError(f"{program.option}: {quote_path(str(file))}: {error.strerror}") from None
+    with os_errors(ToolchainError, f"{program.option}: {quote_path(str(file))}"), file.open("rb") as stream:
+        start = stream.read(_SHEBANG_BYTES)
     if not start.startswith(b"#!"):
         return []
     # If the path of an environment's Python is long, installers name it on the second line of a shell script.

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge._util.download import DownloadError, download
+from halo_forge.errors import os_errors
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import Tick
@@ -95,10 +96,8 @@ class Archives:
         name = urls[0].rpartition("/")[2]
         if directory := os.environ.get(VARIABLE):
             path = Path(directory, name).expanduser()
-            try:
+            with os_errors(DependencyError, str(path)):
                 return self._store(name, path.read_bytes(), is_pinned, origin=str(path))
-            except OSError as error:
-                raise DependencyError(f"{path}: {error.strerror}") from None
 
         candidates = [f"https://{url.partition('://')[2]}" for url in urls]
         if self.is_public:  # some sites have no HTTPS, and others have moved their old files

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from importlib.resources import files
 from pathlib import Path
 
-from halo_forge.errors import UserError, quote_path
+from halo_forge.errors import UserError, os_errors, quote_path
 from halo_forge.store.ownership import Output, head_matches, lines_with
 from halo_forge.types import JSONObject
 
@@ -38,9 +38,7 @@ def write_folder(folder: Path, url: str, rows: Iterable[JSONObject], max_steps: 
         _RELAY: package_files.joinpath("relay.py").read_text(encoding="utf-8"),
         _REQUIREMENTS: "nemo-gym\n",  # NeMo Gym recognises a server by this file
     }
-    try:
+    with os_errors(UserError, f"--nemo-gym {quote_path(str(folder))} cannot be written"):
         (folder / _SERVER_DIR).mkdir(parents=True, exist_ok=True)
         for name, text in texts.items():
             (folder / name).write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise UserError(f"--nemo-gym {quote_path(str(folder))} cannot be written: {error.strerror}") from error
