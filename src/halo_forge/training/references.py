@@ -29,27 +29,30 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
         return None
 
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
-    is_only_body = program.lstrip("\r\n").startswith((" ", "\t"))
+    is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(problem.prompt)
+    code = program if is_bare else _code_in(problem, program)
+    is_only_body = code.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
-        text = _chat_answer(problem, program, form)
-    elif form is SampleForm.COMPLETION and (program.startswith(problem.prompt) or is_only_body):
-        text = program.removeprefix(problem.prompt)
-    elif form is not SampleForm.COMPLETION and "```" not in program:  # the prompt has opened a code block
-        text = program.rstrip()
+        text = _in_code_block(problem, program) if code == program else program
+    elif form is SampleForm.COMPLETION and (code.startswith(problem.prompt) or is_only_body):
+        text = code.removeprefix(problem.prompt)
+    elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block
+        text = code.rstrip()
     else:
         return None
     return Sample(problem.id, 0, text.replace("\r\n", "\n"), form, FinishReason.STOP)
 
 
-def _chat_answer(problem: Problem, program: str, form: SampleForm) -> str:
-    def is_read_in_part(text: str) -> bool:
-        code = extract_program(problem, Sample(problem.id, 0, text, form, FinishReason.STOP))
-        return "```" in program and isinstance(code, str) and code.split() != program.split()
+def _code_in(problem: Problem, text: str) -> str:
+    """The code of a text that has it in a code block; otherwise the text itself."""
+    code = extract_program(problem, Sample(problem.id, 0, text, SampleForm.SOLUTION, FinishReason.STOP))
+    return code if "```" in text and isinstance(code, str) and code.split() != text.split() else text
 
-    if problem.solution_form is not SampleForm.COMPLETION and is_read_in_part(program):
-        return program  # prose with a code block
+
+def _in_code_block(problem: Problem, program: str) -> str:
     block = f"```{problem.language.value}\n{program.rstrip()}\n```"
-    return code_block(program, problem.language.value) if is_read_in_part(block) else block
+    is_read_in_part = "```" in program and _code_in(problem, block).split() != program.split()
+    return code_block(program, problem.language.value) if is_read_in_part else block
 
 
 def passing_references(

@@ -207,6 +207,23 @@ def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, t
     assert (answer and answer.text) == text
 
 
+@pytest.mark.parametrize(
+    ("prompt", "solution", "text"),
+    [
+        ("Write f.", "Here:\n```python\ndef f():\n    return 1\n```\nDone.", "def f():\n    return 1"),
+        ("def f():\n", "```python\ndef f():\n    return 1\n```", "    return 1"),
+        ("Print a fence.", "print('```')", "print('```')"),
+        ("Print a fence.", 'S = """\n```\nx\n```\n"""\nprint(S)', ""),  # sampling would stop at this fence
+        ('def f():\n    """\n```\nf()\n"""\n', 'def f():\n    """\n```\nf()\n"""\n    return 1', "    return 1"),
+    ],
+)
+def test_a_base_model_learns_the_code_of_a_reference_with_backticks(prompt: str, solution: str, text: str) -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    one = Problem("p", prompt, Language.PYTHON, solution=solution, prompt_is_code=prompt.startswith("def"))
+    answer = as_answer(one, tokenizer)
+    assert ("" if answer is None else answer.text.rstrip()) == text
+
+
 @pytest.mark.slow
 def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
     demo, events = load_problems("demo-train", 1), list[Event]()
