@@ -20,7 +20,6 @@ from halo_forge.training.examples import from_teacher, load_tokenizer, write_exa
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.types import Sample
 from halo_forge.types.events import Done, Waiting
 
@@ -35,7 +34,7 @@ def main(model: Path) -> None:
         if isinstance(event, Waiting | Done):
             starts.append((event.title if isinstance(event, Waiting) else "end", cpu_s()))
 
-    trainer = Trainer(1, threading.Event(), TrainingProgress(listen))
+    trainer = Trainer(1, threading.Event(), listen)
     with tempfile.TemporaryDirectory() as folder:
         paths = CyclePaths(Path(folder))
         write_examples(paths.examples, examples)

@@ -21,7 +21,6 @@ from halo_forge.training import child
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.types import JSONObject
 from support.patience import LONG_S
 
@@ -81,7 +80,7 @@ def test_a_trainer_that_hangs(stage: str, tmp_path: Path, monkeypatch: pytest.Mo
     announce = "" if stage.startswith("starting") else f"""print('{{"stage": "{stage}"}}', flush=True)"""
     write(tmp_path / "trainer", f"{announce}\n{HANG}")
     monkeypatch.setattr(child, "python_module", lambda *_: [str(tmp_path / "trainer")])
-    trainer = Trainer(1, NEVER, TrainingProgress(lambda event: None))
+    trainer = Trainer(1, NEVER, lambda event: None)
     with pytest.raises(TrainingError, match=f"^while {stage}, the process that trains .*{ENDED}"):
         trainer.train(tmp_path, CyclePaths(tmp_path / "cycle"), TrainSettings())
 

@@ -42,7 +42,6 @@ from halo_forge.training.job import (
     FIGURES,
     FINAL_MODEL,
     Job,
-    TrainingStep,
     TrainSettings,
     check_figures,
     read_figures,
@@ -51,7 +50,7 @@ from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
 from halo_forge.training.resources import training_memory
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm
-from halo_forge.types.events import Done, Note, Waiting
+from halo_forge.types.events import Counted, Done, Event, Note, Waiting
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
 pytest.importorskip("gguf", reason="the model cannot be unpacked for training (gguf)")
@@ -750,14 +749,13 @@ class Watcher:
     """Notes what it is told."""
 
     def __init__(self) -> None:
-        self.steps: list[tuple[TrainingStep, int]] = []
+        self.steps: list[Counted] = []
         self.stages: list[str] = []
 
-    def step(self, step: TrainingStep, steps: int) -> None:
-        self.steps.append((step, steps))
-
-    def listener(self, event: Waiting | Note | Done) -> None:
+    def __call__(self, event: Event) -> None:
         match event:
+            case Counted():
+                self.steps.append(event)
             case Waiting(title=text) | Note(text=text):
                 self.stages.append(text)
             case Done():
@@ -790,9 +788,11 @@ def test_main_memory_that_runs_out_is_named(by_process: Train) -> None:
 def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RANK", "1")  # as a cluster sets it, for a machine
     place, watcher = by_process(SETTINGS, EXAMPLES)
-    assert [step.number for step, _ in watcher.steps] == list(range(1, 31))
-    assert {steps for _, steps in watcher.steps} == {30}
-    assert [step.loss for step, _ in watcher.steps] == [s.loss for s in read_figures(place.figures).steps]
+    assert [(count.done, count.total) for count in watcher.steps] == [(number, 30) for number in range(1, 31)]
+    details = [
+        f"loss {step.loss:.3f}, gradient norm {step.grad_norm:.2f}" for step in read_figures(place.figures).steps
+    ]
+    assert [count.detail for count in watcher.steps] == details
     assert "so they get 10 epochs" in watcher.stages.pop(1)
     assert watcher.stages == ["starting the trainer", "training", "comparing with the base", "merging", "ended"]
     assert written(place.final_model) == written(place.adapter)

@@ -38,12 +38,15 @@ class _NotebookDisplay(Display):
                 sys.stdout.flush()
             case Planned(plan):
                 self(Note("\n".join(brief_lines(plan))))
-            case Waiting(title, done, total) | Counted(title, done, total):
+            case Waiting(title, done, total):
                 self._show(title, done, total)
+            case Counted():
+                self._show(self._counter_line(event), event.done, event.total)
             case Progress():
                 self._show(progress_line(event), event.judged, event.total)
             case Done():
                 self._output_handle = None
+                self._end_live_view()
 
     def _show(self, line: str, done: int, total: int | None) -> None:
         bar = "" if total is None else f'<progress value="{done}" max="{total}"></progress> '

@@ -11,7 +11,7 @@ from rich import progress as bars
 from rich.console import Console, RenderableType
 from rich.live import Live
 from rich.progress_bar import ProgressBar
-from rich.table import Column, Table
+from rich.table import Table
 from rich.text import Text
 
 from halo_forge.errors import pluralise
@@ -54,9 +54,9 @@ class Display:
         self._lock = threading.Lock()
         self._live: Live | None = None
         self._download_bar: bars.Progress | None = None
-        self._counter_bar: bars.Progress | None = None
+        self._first_counts: dict[str, tuple[int, float]] = {}  # by title: the first count that was shown, and its time
         self._last_event: Counted | Waiting | Progress | None = None  # of the step in progress
-        self._last_line_time = 0.0
+        self._started = self._last_line_time = time.monotonic()
         self._waiting_since = 0.0
         self._clock_stop = threading.Event()  # stops the thread that shows the waiting time
 
@@ -74,8 +74,8 @@ class Display:
                     self._print_message(text, "bold red" if alarming else "")
                 case Planned(plan):
                     self._print_message("\n".join(brief_lines(plan)))
-                case Phase(title, elapsed_s):
-                    elapsed = f"  ({format_seconds(elapsed_s)} so far)"
+                case Phase(title):
+                    elapsed = f"  ({format_seconds(time.monotonic() - self._started)} so far)"
                     self._console.print(Text.assemble("\n", (title, "bold"), (elapsed, "dim")))
                 case Counted() | Waiting() | Progress():
                     if isinstance(event, Waiting) and event.total_bytes is None and event != self._last_event:
@@ -119,7 +119,7 @@ class Display:
                 self._console.print(Text(event.title), soft_wrap=True)
         elif not isinstance(event, Waiting) and now - self._last_line_time >= _LINE_EVERY_S:
             self._last_line_time = now
-            line = progress_line(event) if isinstance(event, Progress) else _counter_line(event)
+            line = progress_line(event) if isinstance(event, Progress) else self._counter_line(event)
             self._console.print(Text(line), soft_wrap=True)
 
     def _draw(self, event: Counted | Waiting | Progress) -> None:
@@ -127,7 +127,8 @@ class Display:
         if isinstance(event, Progress):
             view = render(event, self._console.width, self._console.height)
         elif isinstance(event, Counted):
-            view = self._render_counter(event)
+            view = Table.grid(padding=(0, _COLUMN_GAP, 0, 0))
+            view.add_row(ProgressBar(event.total or None, event.done, _BAR_WIDTH), Text(self._counter_line(event)))
         else:
             view = self._render_wait(event)
         if self._live is None:
@@ -144,16 +145,15 @@ class Display:
             self._live.start()
         self._live.update(view, refresh=True)
 
-    def _render_counter(self, event: Counted) -> RenderableType:
-        is_same_step = isinstance(self._last_event, Counted) and self._last_event.title == event.title
-        if self._counter_bar is None or not is_same_step:
-            columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
-            detail = bars.TextColumn("{task.fields[detail]}", markup=False, table_column=Column(no_wrap=False))
-            self._counter_bar = bars.Progress(*columns, detail, console=self._console)
-            self._counter_bar.add_task(event.title, completed=event.done, total=None, detail="")
-        (task,) = self._counter_bar.task_ids
-        self._counter_bar.update(task, completed=event.done, total=event.total or None, detail=event.detail)
-        return self._counter_bar.get_renderable()
+    def _counter_line(self, event: Counted) -> str:
+        """A count and its detail, with the time left at the pace since it was first shown."""
+        now = time.monotonic()
+        first_done, first_time = self._first_counts.setdefault(event.title, (event.done, now))
+        parts = [f"{event.title}: {event.done}/{event.total or '?'}", event.detail]
+        if first_done < event.done < event.total:
+            seconds_each = (now - first_time) / (event.done - first_done)
+            parts.append(f"about {format_seconds(seconds_each * (event.total - event.done))} left")
+        return ", ".join(filter(None, parts))
 
     def _render_wait(self, event: Waiting) -> RenderableType:
         if event.total_bytes is None:
@@ -171,6 +171,7 @@ class Display:
         if self._live is not None:
             self._live.stop()
         self._live = self._download_bar = self._last_event = None
+        self._first_counts.clear()
 
 
 def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
@@ -278,11 +279,6 @@ def progress_line(progress: Progress) -> str:
     if progress.endings:
         parts.append("endings: " + ", ".join(f"{number} {ending}" for ending, number in progress.endings))
     return _SEPARATOR.join(parts + _pace(progress) + _activities(progress))
-
-
-def _counter_line(event: Counted) -> str:
-    count = f"{event.title}: {event.done}/{event.total}"
-    return f"{count}, {event.detail}" if event.detail else count
 
 
 def _shortened(name: str) -> str:

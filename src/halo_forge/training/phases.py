@@ -39,13 +39,12 @@ from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
-from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainingStep, TrainSettings, memory_advice
+from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, memory_advice
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher
 from halo_forge.types import Feedback, JSONObject, PromptStyle
-from halo_forge.types.events import Event, Finished, Listener, Note, Waiting, waiting
+from halo_forge.types.events import Counted, Event, Finished, Listener, Note, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -84,7 +83,7 @@ class Trainer:
 
     processes: int
     cancel: threading.Event
-    progress: TrainingProgress
+    listener: Listener
     hardware_metrics: bool = False
     load_tokenizer: Callable[[], PromptTokenizer] | None = None
     unpacked_from: Path | None = None
@@ -152,7 +151,7 @@ class Trainer:
         if self.processes > 1:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
         errors: list[str] = []
-        listener, stages = self.progress.listener, ["starting the trainer"]
+        stages = ["starting the trainer"]
 
         def on_line(line: str) -> None:
             try:
@@ -160,20 +159,20 @@ class Trainer:
             except ValueError:
                 return  # output of a library, not one of our messages
             match message:
-                case {"step": [number, steps, loss, norm, rate]}:
-                    self.progress.step(TrainingStep(number, loss, norm, rate), steps)
+                case {"step": [number, steps, loss, norm]}:
+                    self.listener(Counted("steps", number, steps, f"loss {loss:.3f}, gradient norm {norm:.2f}"))
                 case {"stage": stage}:
                     stages.append(stage)
-                    listener(Waiting(stage))
+                    self.listener(Waiting(stage))
                 case {"note": text}:
-                    listener(Note(text))
+                    self.listener(Note(text))
                 case {"failed": reason}:
                     errors.append(reason)
                 case {"out_of_memory": memory}:
                     errors.append(f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         try:
-            with waiting(listener, stages[0]):
+            with waiting(self.listener, stages[0]):
                 status = child.listen(command, self.cancel, on_line, log)
         except ChildHung as hung:
             raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung

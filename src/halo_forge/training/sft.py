@@ -39,7 +39,6 @@ from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_fi
 from halo_forge.training.outputs import model_folders, training_outputs
 from halo_forge.training.phases import Trainer, check_installed
 from halo_forge.training.plan import PLAN, CyclePaths
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.references import passing_references
 from halo_forge.training.resources import DiskNeeds, model_bytes
 from halo_forge.training.result import TrainingResult
@@ -135,8 +134,7 @@ def _train(
     settings = spec.train_settings(spec.seed)
     settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
 
-    progress = TrainingProgress(listener)
-    trainer = Trainer(spec.train_gpus, cancel, progress, spec.hardware_metrics, lambda: tokenizer, gguf_file(source))
+    trainer = Trainer(spec.train_gpus, cancel, listener, spec.hardware_metrics, lambda: tokenizer, gguf_file(source))
     disk = DiskNeeds(trainings=1, model=model_bytes(base))
     disk.check(paths.root)
     listener(Note("trying a step of training"))

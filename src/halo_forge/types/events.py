@@ -35,10 +35,9 @@ class Planned:
 
 @dataclass(frozen=True, slots=True)
 class Phase:
-    """A new phase of a training run starts, `elapsed_s` seconds after the start of the run."""
+    """A new phase of a training run starts."""
 
     title: str
-    elapsed_s: float
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import re
 import time
+from types import SimpleNamespace
 
 import pytest
 from rich.console import Console
@@ -199,3 +200,18 @@ def test_a_count_shows_its_current_detail(is_terminal: bool, monkeypatch: pytest
         assert "installing a[b] … 0:01" in screen.getvalue()
     else:
         assert screen.getvalue() == "audited: 1/4, installing a[b] … 0:01\naudited: 1/4\n"
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_the_time_left_is_at_the_pace_of_this_count(is_terminal: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(progress, "time", clock)
+    monkeypatch.setenv("TERM", "xterm")
+    screen = io.StringIO()
+    with Display(Console(file=screen, force_terminal=is_terminal, width=120)) as display:
+        for first, seconds_each in ((1, 100), (50, 20)):  # a training, and a faster one that resumes
+            for done in range(first, first + 3):
+                clock.now += seconds_each
+                display(Counted("steps", done, 54, "loss 1.000"))
+            display(Done())
+    assert "steps: 52/54, loss 1.000, about 40.0 s left" in screen.getvalue()

@@ -11,10 +11,9 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.training.enums import Keep, References
-from halo_forge.training.job import MIN_STEPS, TrainingStep
+from halo_forge.training.job import MIN_STEPS
 from halo_forge.training.plan import Plan, Sampling
-from halo_forge.training.progress import TrainingProgress
-from halo_forge.training.raft.advice import why_nothing_was_kept
+from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
 from halo_forge.training.select import SelectionRules, TrainingCandidate, select
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher
@@ -105,15 +104,7 @@ def test_references_count_towards_enough_steps() -> None:
     check_enough_steps(replace(few, rules=SelectionRules(references=References.ALL)))
 
 
-def test_the_time_left_is_not_measured_from_the_step_of_the_trial() -> None:
-    notes: list[object] = []
-    progress = TrainingProgress(notes.append)
-    for number, steps in ((1, 1), (50, 51), (51, 51)):  # the trial, and a training that resumes
-        progress.step(TrainingStep(number, 1.0, 1.0, 1e-4), steps)
-    assert notes == [Note(f"step {step} · loss 1.000 · gradient norm 1.00") for step in ("1/1", "50/51", "51/51")]
-
-
 def test_one_kept_sample_is_singular() -> None:
     notes: list[object] = []
-    TrainingProgress(notes.append).kept({"kept": 1, "problems": 1, "dropped": {}, "shown": []})
+    report_kept({"kept": 1, "problems": 1, "dropped": {}, "shown": []}, 1, notes.append)
     assert notes == [Note("kept 1 sample of 1 problem; left out: none")]

@@ -18,7 +18,6 @@ from halo_forge.training.checkpoints import Checkpoint, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.types.events import ignore
 from support.patience import SOON_S
 
@@ -186,6 +185,6 @@ def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
     ]
     monkeypatch.setattr(child, "python_module", lambda *_: ["/usr/bin/env", *writes_its_files])
 
-    seconds = Trainer(1, threading.Event(), TrainingProgress(ignore)).train(tmp_path, paths, TrainSettings())
+    seconds = Trainer(1, threading.Event(), ignore).train(tmp_path, paths, TrainSettings())
     assert paths.energy.exists() != is_resumed
     assert (seconds >= earlier_s) == is_resumed

@@ -31,7 +31,6 @@ from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import Plan, RunPaths, Sampling
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft import loop
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
@@ -75,7 +74,7 @@ def runner(plan: Plan, tmp_path: Path) -> PhaseRunner:
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT)
-    trainer = Trainer(1, threading.Event(), TrainingProgress(ignore))
+    trainer = Trainer(1, threading.Event(), ignore)
     return Cycles(plan, RunPaths(tmp_path), runner(plan, tmp_path), trainer, {}, lambda: tokenizer)
 
 

@@ -33,7 +33,6 @@ from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import TrainFigures, TrainSettings, read_figures
 from halo_forge.training.phases import Trainer, missing_packages
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.types.events import Listener, Waiting, waiting
 
 _LOGIT_TOLERANCE = 0.5  # a chosen token may be this far below the top token; bfloat16 and Q8_0 cause about half
@@ -183,8 +182,7 @@ class SelfTest:
                 step_titles.append(event.title)
                 self.listener(event)
 
-        progress = TrainingProgress(on_event)
-        trainer = Trainer(processes=1, cancel=self.cancel, progress=progress)
+        trainer = Trainer(processes=1, cancel=self.cancel, listener=on_event)
         with waiting(self.listener, "training"):
             trainer.train(self.folder / "tiny", paths, _TRAINING)
         self._record_leftovers("the training", pids=[])

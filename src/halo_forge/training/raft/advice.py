@@ -1,16 +1,33 @@
-"""Builds the error for a RAFT cycle that has kept no sample. It suggests only options that would keep some."""
+"""Says which samples a RAFT cycle has kept. If it has kept none, the error suggests only options that keep some."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from halo_forge.results.raft_run import Dropped
+from halo_forge.errors import pluralise
+from halo_forge.results.raft_run import Dropped, shown_reasons
 from halo_forge.training.enums import Keep, References
 from halo_forge.training.plan import Plan
 from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection
-from halo_forge.types import FinishReason, Sample
+from halo_forge.types import FinishReason, JSONObject, Sample
 from halo_forge.types.episode import Ending
+from halo_forge.types.events import Listener, Note
+
+_SHOWN_LINES = 6  # the most lines to show of each kept sample
+
+
+def report_kept(selection: JSONObject, cycle: int, listener: Listener) -> None:
+    """Report a cycle's training samples. `selection` is the content of its ``selection.json``."""
+    dropped = ", ".join(f"{count} {why}" for why, count in shown_reasons(selection["dropped"], cycle).items() if count)
+    later_tries_note = f", {selection['repaired']} of them from later tries" if "repaired" in selection else ""
+    kept = f"{pluralise(selection['kept'], 'sample')} of {pluralise(selection['problems'], 'problem')}"
+    listener(Note(f"kept {kept}{later_tries_note}; left out: {dropped or 'none'}"))
+    for note in selection.get("notes", ()):
+        listener(Note(note))
+    for text in selection["shown"]:
+        lines = [f"  │ {line}" for line in text.strip().splitlines()[:_SHOWN_LINES]]
+        listener(Note("\n".join([*lines, "  ╵"])))
 
 
 def why_nothing_was_kept(

@@ -50,7 +50,6 @@ from halo_forge.training.held_out import (
 from halo_forge.training.outputs import model_folders, raft_outputs
 from halo_forge.training.phases import FOR_OTHER_LANGUAGE, PhaseRunner, Trainer, check_installed, missing_packages
 from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
-from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
@@ -249,8 +248,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     spec, plan, source, paths = setup.spec, setup.plan, setup.source, setup.paths
     sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
-    progress = TrainingProgress(listener)
-    trainer = Trainer(plan.processes, cancel, progress, spec.hardware_metrics, tokenizer, gguf_file(source))
+    trainer = Trainer(plan.processes, cancel, listener, spec.hardware_metrics, tokenizer, gguf_file(source))
     planned = preview(setup)
     notes = preflight(setup, planned, trainer, listener)
 

@@ -22,7 +22,7 @@ from halo_forge.errors import TemplateRefused, TrainingError
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
-from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped, shown_reasons
+from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
 from halo_forge.store import RunFiles, files
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
@@ -37,7 +37,7 @@ from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
 from halo_forge.training.phases import PhaseRunner, Trainer
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
-from halo_forge.training.raft.advice import why_nothing_was_kept
+from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
 from halo_forge.training.rounds import Rounds, usable_program
 from halo_forge.training.select import (
     SelectionRules,
@@ -51,7 +51,7 @@ from halo_forge.training.select import (
 )
 from halo_forge.training.summary import all_tries, measurements, record_groups, summary
 from halo_forge.types import JSONObject, Problem
-from halo_forge.types.events import Note
+from halo_forge.types.events import Note, Phase
 from halo_forge.version import __version__
 
 _SHAM_CYCLE = 0  # the cycle number in the sham's record
@@ -84,7 +84,7 @@ class Cycles:
             done_marker.verify(cycle_paths.root)
             return
 
-        self.trainer.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
+        self.trainer.listener(Phase(f"cycle {number} of {self.plan.cycles}: training"))
         if not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not _kept_count(cycle_paths):
@@ -144,10 +144,10 @@ class Cycles:
         title = f"cycle {number} of {plan.cycles}: drawing samples"
         ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
-            self.trainer.progress.phase(f"{title} from the teacher")
+            self.trainer.listener(Phase(f"{title} from the teacher"))
             runner.sample_teacher(plan.teacher, self.load_tokenizer().style, ids, output, rounds)
         else:
-            self.trainer.progress.phase(title)
+            self.trainer.listener(Phase(title))
             model, seed = self.parent(number), plan.seed_of(number)
             runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
 
@@ -175,7 +175,7 @@ class Cycles:
         if done_marker.is_complete(cycle_paths.root):
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
-        self.trainer.progress.phase("sham: training on samples that were kept at random")
+        self.trainer.listener(Phase("sham: training on samples that were kept at random"))
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not _kept_count(cycle_paths):
             count = record["selection"]["kept"]
@@ -279,7 +279,7 @@ class Cycles:
 
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         selection = json.loads(cycle_paths.selection.read_bytes())
-        self.trainer.progress.kept(selection | {"dropped": shown_reasons(selection["dropped"], number)})
+        report_kept(selection, number, self.trainer.listener)
         learned = [Fingerprint.of(self.problems[name]) for name in selection["per_problem"]]
         previous_model = None if number == _SHAM_CYCLE else self.parent(number)
         seconds = self.trainer.train(base, cycle_paths, settings, previous_model=previous_model, learned=learned)
@@ -359,7 +359,7 @@ def _run_further_tests(cycles: Cycles, chosen: int) -> None:
         problems = test.problems
         sample = partial(cycles.runner.sample, one_try=True, same_language=problems.same_language)
         for name in test.models:
-            cycles.trainer.progress.phase(f"{name}: {test.title}")
+            cycles.trainer.listener(Phase(f"{name}: {test.title}"))
             with id_file(problems.ids) as ids:
                 sample(models[name], problems.prompts, Path(ids), test.sampling, plan.seed_of(0), test.result(name))
             record_groups(test.result(name), dict(zip(problems.ids, problems.concepts, strict=True)))
@@ -379,7 +379,7 @@ def choose(cycles: Cycles, up_to: int) -> int:
 
 
 def _evaluate(cycles: Cycles, title: str, model: Path, part: str, output: Path) -> None:
-    cycles.trainer.progress.phase(title)
+    cycles.trainer.listener(Phase(title))
     plan = cycles.plan
     prompts = plan.prompts if part == "test" else plan.trained_on
     ids, seed = cycles.paths.ids(part), plan.seed_of(0)  # every evaluation has the same seed
