@@ -63,6 +63,13 @@ class TestNames:
         write(tmp_path / "b.jsonl", {"prompt": "p"})
         assert fault(tmp_path) == f"{tmp_path}: a directory; name a file in it, such as {tmp_path}/b.jsonl"
 
+    def test_the_files_of_a_run_in_a_directory_are_not_suggested(self, tmp_path: Path) -> None:
+        for name in ("a.json", "a.run.json", "a.hardware.jsonl", "a.samples.jsonl"):
+            (tmp_path / name).touch()
+        assert fault(tmp_path) == f"{tmp_path}: a directory; name a JSONL file"
+        write(tmp_path / "a.jsonl", {"prompt": "p"})
+        assert fault(tmp_path).endswith(f"such as {tmp_path}/a.jsonl")
+
     def test_paths_that_cannot_be(self, tmp_path: Path) -> None:
         file = write(tmp_path / "p.jsonl", {"prompt": "p"})
         assert "no such file" in fault(f"{file}/x")
