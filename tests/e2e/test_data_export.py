@@ -312,6 +312,7 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
         (("mine.jsonl", "-o", "x.jsonl"), "mine.jsonl is a problem set"),
         (("run.json", "--format", "grpo", "-o", "x.jsonl"), "run.json is a result"),
         (("bare.json", "--format", "grpo", "-o", "x.jsonl"), "bare.json is a result"),
+        (("run.samples.jsonl", "--format", "grpo", "-o", "x.jsonl"), "run.samples.jsonl is a result"),
         (("run.problems.jsonl", "--format", "grpo", "-o", "x.jsonl"), "shortened copy"),
         (("run.problems.jsonl", "-o", "x.jsonl"), "shortened copy"),
         (("run.run.json", "-o", "x.jsonl"), "found no result with a judged sample"),

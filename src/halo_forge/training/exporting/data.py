@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import re
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -94,7 +95,7 @@ def _rows_of_results(
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
-    if starts_like_result(Path(name)):
+    if starts_like_result(Path(re.sub(r"\.samples\.jsonl$", ".json", name))):
         raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
     for option in map(option_of, sorted(spec.model_fields_set & {"seed", "per_problem"})):
         listener(Note(f"note: {option} has no effect, because --format {spec.format} exports no answers"))
