@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -106,10 +106,10 @@ class Suite:
                     specs[model, benchmark] = RunSpec(**cell, fresh=self.fresh, rejudge=self.rejudge)
         return specs
 
-    def one_run(self, command_line: Mapping[str, Any]) -> dict[str, Any]:
+    def one_run(self, command_line: Mapping[str, Any], warn: Callable[[str], object] = print) -> dict[str, Any]:
         """The settings of a single run. `command_line` overrides the file, and may select a model or benchmark."""
-        model = _selected_entry(self.models, "model", command_line)
-        benchmark = _selected_entry(self.benchmarks, "prompts", command_line)
+        model = _selected_entry(self.models, "model", command_line, warn)
+        benchmark = _selected_entry(self.benchmarks, "prompts", command_line, warn)
         selected = {"model": model, "prompts": benchmark}  # an option that selects an entry does not override it
         overrides = {key: value for key, value in command_line.items() if not selected.get(key)}
         if model is not None and benchmark is not None:
@@ -128,7 +128,9 @@ def _shard_output(whole: Path, shard: Shard) -> Path:
     return whole if files_of_run(whole) and not files_of_run(own) else own
 
 
-def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_line: Mapping[str, Any]) -> str | None:
+def _selected_entry(
+    entries: _Entries, key: str, command_line: Mapping[str, Any], warn: Callable[[str], object]
+) -> str | None:
     """The name of the suite's model or benchmark that the command-line option `key` selects; ``None`` if none matches.
 
     Without that option, the only entry is selected. Raises `UserError` if several match.
@@ -139,6 +141,10 @@ def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_
     names = [name for name, entry in entries.items() if given in (None, entry[key])]
     if len(names) > 1:
         raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
+    for name, entry in entries.items():  # to select it by another spelling would move the command's stored run
+        paths = {os.path.abspath(str(value).removeprefix(SCRIPTED)) for value in (given, entry[key])}
+        if not names and len(paths) == 1:
+            warn(f"warning: the settings of the entry {name!r} are not used; to use them, give --{key} {name!r}")
     return next(iter(names), None)
 
 

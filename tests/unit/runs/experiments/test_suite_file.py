@@ -80,6 +80,15 @@ def test_each_shard_of_a_cell_has_its_own_result_unless_the_cell_has_a_run() -> 
     assert outputs() == ["out/demo/a.json", "out/demo/a-2-of-2.json"]
 
 
+def test_another_spelling_of_an_entrys_file_keeps_its_run_and_gets_a_warning() -> None:
+    read = suite('[[models]]\nmodel = "scripted:sub/a.jsonl"\nseed = 1')
+    warnings: list[str] = []
+    for model in ("scripted:sub/a.jsonl", "a", "scripted:b.jsonl"):
+        read.one_run({"model": model}, warnings.append)
+    assert "seed" not in read.one_run({"model": "scripted:./sub/a.jsonl"}, warnings.append)
+    assert warnings == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
+
+
 def test_one_run_of_a_suite() -> None:
     read = suite(f'seed = 3\noutput = "out"\n{BOTH}')
     for named in ("b", "b.gguf"):
