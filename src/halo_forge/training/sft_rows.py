@@ -109,7 +109,9 @@ class Row:
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
             return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
-        is_plain = isinstance(question, str) and isinstance(answer, str) and not TURN_START.match(question)
+        if not (isinstance(question, str) and isinstance(answer, str)):
+            raise UnreadableRow(f"the {'answer' if isinstance(question, str) else 'prompt'} is no text; {NAME_COLUMNS}")
+        is_plain = not TURN_START.match(question)
         if as_chat and is_plain and self._present((*_SYSTEM_PROMPTS, "history")) and not in_own_template(question):
             history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
             turns = []
@@ -118,7 +120,7 @@ class Row:
                     raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
                 turns += _turns("user", pair[0]) + _turns("assistant", pair[1])
             return self._conversation(turns)  # a prompt in a template has its system prompt and history already
-        if not as_chat and isinstance(question, str) and question != self._cells.get("prompt"):
+        if not as_chat and question != self._cells.get("prompt"):
             question += "\n"  # only a `prompt` is written so that its answer can follow at once
         return {"prompt": question, "completion": answer}
 
@@ -157,6 +159,8 @@ class Row:
         match answer := self._take(longest):
             case [str(only)]:
                 return only
+            case int() | float():
+                return _as_text(answer)
         return answer
 
     def _question(self, answer: Any) -> Any:
