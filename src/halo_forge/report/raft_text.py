@@ -183,7 +183,7 @@ def warning_lines(run: RaftRun, *, is_brief: bool = False) -> Iterator[CaveatLin
         else:
             shown = set()
         for name, test in further.tests.items():
-            test_caveats += [(f"{name}, {title}", caveat) for caveat in test.caveats if caveat.kind not in shown]
+            test_caveats += [(f"{name} ({title})", caveat) for caveat in test.caveats if caveat.kind not in shown]
     cycle_caveats = {}
     for cycle in run.cycles:
         for name, metrics in ((f"dev problems after {cycle.name}", cycle.dev), (cycle.name, cycle.drawn)):

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.report.raft_text import sentences, verdict_sentence
+from halo_forge.report.raft_text import sentences, verdict_sentence, warning_lines
 from halo_forge.results.raft_run import BETTER, GAIN, UNDECIDED, WORSE, read_run
 from support.raft_summaries import summary
 
@@ -24,6 +24,13 @@ def test_the_greedy_test_decides(value: float, verdict: str, claim: str) -> None
     sentence = verdict_sentence(read_run(summary() | {"greedy": further("set", value, verdict)}))
     assert sentence.startswith(f"The trained model {claim} the untrained one under greedy decoding")
     assert sentence.count(" points (") == 2
+
+
+def test_a_warning_keeps_the_names_of_its_tests_apart() -> None:
+    other = further("x", 0.0, UNDECIDED)
+    other["baseline"]["caveats"] = other["final"]["caveats"] = [{"kind": "not_judged", "what": "lost"}]
+    lines = "\n".join(map(str, warning_lines(read_run(summary() | {"also": [other]}))))
+    assert "baseline (greedy pass@1 on x), final (greedy pass@1 on x): lost" in lines
 
 
 def test_only_a_loss_that_is_shown_is_named() -> None:
