@@ -170,6 +170,9 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
 
 def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
     """Yield messages if a finished run's samples are missing or do not match its counts, as after a partial copy."""
+    if not files.samples.exists() and ".jsonl" in files.result.suffixes and "halo_forge" not in result.run:
+        yield f"No samples: only verdicts are read from {quote_path(files.result.name)}; benchmark score keeps answers."
+        return
     if not files.samples.exists():
         yield f"No samples: there is no {quote_path(files.samples.name)} beside the result."
         return

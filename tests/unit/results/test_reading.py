@@ -10,6 +10,7 @@ import pytest
 
 from halo_forge.errors import ResultFileError
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import evidence_of
 from halo_forge.results.schema import ProblemCount, Result
 from support.comparing import write_result
 
@@ -73,6 +74,8 @@ def test_lines_of_human_eval(tmp_path: Path, zipped: bool) -> None:
     assert found.problems == {"HumanEval/0": ProblemCount(n=2, c=1), "HumanEval/2": ProblemCount(n=1, c=0)}
     assert (found.total, found.passed, found.solved, found.unscored) == (2, 1, 1, 1)
     assert (found.name, found.tokens.completion) == ("model", None)
+    (gap,) = evidence_of(found).gaps
+    assert gap.startswith(f"No samples: only verdicts are read from {path.name};")
 
 
 def test_lines_of_a_run(tmp_path: Path) -> None:
