@@ -194,6 +194,7 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     is left out for earlier releases, which stored another value for the same options.
     """
     identity = {"revision": 1, "stop_after_code": False} | identity  # earlier releases stored neither
+    identity["continue"] = identity.pop("go_on", False)  # messages use the option's name
     identity["base"] = os.path.realpath(identity["base"])
     rules = _without(identity["rules"], ("solved_samples",))  # it follows from the other settings
     identity["rules"] = {"references": References.NONE} | rules

@@ -308,6 +308,12 @@ def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, mon
 OTHERWISE = replace(PLAN, training=replace(PLAN.training, batch=4), rules=replace(PLAN.rules, per_problem=1))
 
 
+def test_a_refusal_calls_continue_by_its_option(tmp_path: Path) -> None:
+    RunPaths(tmp_path).plan.write_text(json.dumps(PLAN.identity()))
+    with pytest.raises(StoreError, match=r"\(continue: false there, true now\)"):
+        claim(RunPaths(tmp_path), replace(PLAN, go_on=True))
+
+
 def test_how_to_train_may_change_as_long_as_nothing_is_trained(tmp_path: Path) -> None:
     """Who is told to lower the learning rate keeps what was drawn; what was kept of it is kept anew."""
     place = RunPaths(tmp_path)
