@@ -109,6 +109,15 @@ def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, 
         ExportCheck.of("demo", {"margin": 5, **options})
 
 
+def test_an_export_claims_only_the_files_that_it_has_converted(tmp_path: Path) -> None:
+    ours, theirs = tmp_path / "a-F16.gguf", tmp_path / "mmproj-F16.gguf"
+    identity = {"model_sha256": "1", "config_sha256": "2", "quantization": "F16"}
+    model._claim_folder(tmp_path, identity, model._outputs(tmp_path, ours), fresh=False)
+    ours.write_bytes(b"GGUF")
+    theirs.write_bytes(b"GGUF")
+    assert {output.path for output in model._outputs(tmp_path, None)} & {ours, theirs} == {ours}
+
+
 def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:
     measured = result("run", [(1, 1)]).model_copy(update={"path": str(tmp_path / "run.jsonl")})
     with pytest.raises(UserError, match="its samples beside it"):

@@ -54,6 +54,7 @@ from halo_forge.types.events import Listener, Note, ignore, waiting
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
+_FILES = "files"  # the record's key for the names of the converted files
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,7 +188,8 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
     record = Output(folder / _RECORD, document_with("model_sha256", "config_sha256"))
     converted = set() if gguf is None else {gguf}
     if record.is_ours() and (quantization := read_document(record.path).get("quantization")):
-        converted.update(folder.glob(f"*-{safe_name(quantization)}.gguf"))
+        names = read_document(record.path).get(_FILES, [f"*-{safe_name(quantization)}.gguf"])  # older ones have none
+        converted.update(file for file in folder.glob("*.gguf") if any(map(file.match, names)))
     return [
         record,
         Output(folder / _MODELFILE, beside(record)),
@@ -205,10 +207,11 @@ def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, 
     done_marker.lock_directory(folder)
     set_aside_from(folder, outputs if fresh else [])
     # A failed export leaves only its record, which must not stop the corrected command.
-    if not any(output.is_ours() for output in outputs if output.path != record):
-        write_file(record, encode_document(identity))
-    elif changes := differences(read_document(record), identity):
+    has_export = any(output.is_ours() for output in outputs if output.path != record)
+    files = {_FILES: [output.path.name for output in outputs if output.path.suffix == ".gguf"]}
+    if has_export and (changes := differences(read_document(record) | files, identity | files)):
         raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
+    write_file(record, encode_document(identity | files))
 
 
 def _write_modelfile(
