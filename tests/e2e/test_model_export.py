@@ -144,7 +144,8 @@ def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: Mod
 
 
 @pytest.mark.parametrize(
-    ("options", "says"), [({"verifier": "nope"}, "unknown verifier"), ({"fim_template": "qwen"}, "suffix")]
+    ("options", "says"),
+    [({"verifier": "nope"}, "unknown verifier"), ({"fim_template": "qwen"}, "suffix"), ({"limit": 1}, "no decision")],
 )
 def test_a_mistake_in_the_check_is_found_before_the_conversion(
     model: Path, tmp_path: Path, options: dict[str, object], says: str

@@ -347,6 +347,13 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     return 1 if is_greedy else limit
 
 
+def check_size(problems: Sequence[Problem], settings: DecideSettings) -> None:
+    """Raise `TooFewProblems` if `decide` would. It needs no model, so it can run before one is made."""
+    looks = plan_looks(len(problems), _max_samples((), settings, ignore))
+    groups = {problem.group or problem.id for problem in problems}
+    _check_enough_problems(Question.of(settings.require, settings.margin), looks, len(groups), ignore)
+
+
 def _check_enough_problems(question: Question, looks: Sequence[Look], observations: int, listener: Listener) -> None:
     """Raise if there are too few problems for any decision. Warn if there are too few to show equivalence."""
     last = looks[-1]

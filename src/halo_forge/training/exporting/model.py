@@ -28,7 +28,7 @@ from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
-from halo_forge.runs.experiments.decide import decide
+from halo_forge.runs.experiments.decide import check_size, decide
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.inputs import choose_problems, load_few_shot
 from halo_forge.runs.outputs import check_writable, page_output, safe_name, write_file
@@ -119,6 +119,7 @@ def export_model(
         run = RunSpec.model_validate(options | {"prompts": check.prompts, "model": spec.model})
         with waiting(listener, "checking the options of --check"):
             check_in_child(CheckRequest({"--check": run}, ALPHA, dry_run=False), listener, cancel)
+            check_size(choose_problems(run).problems.problems, check.settings)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
