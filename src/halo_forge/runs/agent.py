@@ -79,7 +79,11 @@ def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     has_no_temperature = config.temperature is None and "temperature" not in spec.chosen_sampling()
     if spec.agent_config is not None and has_no_temperature and spec.sampling != "model" and not callable(spec.model):
         yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
-    if config.max_cost is not None and not (spec.price_in or spec.price_out):
-        yield f"its cost limit of ${config.max_cost:g} has no effect, because the run has no prices for tokens"
-    elif config.max_cost is not None and callable(spec.model):
-        yield f"its cost limit of ${config.max_cost:g} has no effect, because a function does not count its tokens"
+    if config.max_cost is None:
+        return
+    no_effect = f"its cost limit of ${config.max_cost:g} has no effect"
+    advice = "" if spec.max_steps or config.max_steps else "; an episode may never end, unless you add --max-steps N"
+    if not (spec.price_in or spec.price_out):
+        yield f"{no_effect}, because the run has no prices for tokens{advice}"
+    elif callable(spec.model):
+        yield f"{no_effect}, because a function does not count its tokens{advice}"

@@ -104,9 +104,11 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     assert (agent.max_steps, agent.max_cost, agent.prices, notes) == (None, 2, Prices(1, 2), [])
     unused = ["note: --agent-config: its cost limit of $2 has no effect, because the run has no prices for tokens"]
     assert settings_of(agent_config="c.yaml", max_steps=3, sampling="model")[1] == unused
-    assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, model=str)[1] == unused
+    endless = "; an episode may never end, unless you add --max-steps N"
+    assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, model=str)[1] == [unused[0] + endless]
     assert settings_of(agent_config="c.yaml", price_in=1, price_out=2, model=str)[1] == [
         "note: --agent-config: its cost limit of $2 has no effect, because a function does not count its tokens"
+        + endless
     ]
     assert settings_of(agent_config="c.yaml", price_in=1, price_out=2)[1] == [
         "note: --agent-config: it sets no temperature; add --sampling model to use the model's own, "
