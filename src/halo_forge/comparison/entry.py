@@ -110,7 +110,7 @@ def leaderboard(
         column.append(result.model_copy(update={"name": model, "path": path}))
     objections = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
     forced = [f"{name}: {reason}" for name, reasons in objections.items() for reason in reasons]
-    _raise_unless_forced(forced, force=force)
+    _raise_unless_forced(forced, [*columns.values()], force=force)
     benchmarks = {}
     for name, results in columns.items():
         _check_ks(results, ks)
@@ -160,7 +160,7 @@ def side_by_side(
     results, ks = _results_and_ks(results, tries, ks, metrics)
     base = results[0].name if baseline is None else _find_baseline(_as_text(baseline, results), results)
     reasons_against = obstacles(results)
-    _raise_unless_forced(reasons_against, force=force)
+    _raise_unless_forced(reasons_against, [results], force=force)
     _check_ks(results, ks)
     comparison = build_comparison(results, base, ks, metrics, reasons_against)
     return comparison if rule is None else with_gate(comparison, rule)
@@ -181,10 +181,12 @@ def _results_and_ks(
     return [AfterTries.of(result, tries) for result in results], (1,)
 
 
-def _raise_unless_forced(reasons: Sequence[str], *, force: bool) -> None:
+def _raise_unless_forced(reasons: Sequence[str], columns: Sequence[Sequence[Result]], *, force: bool) -> None:
     if reasons and not force:
         listed = join_differences(reasons, _MAX_LISTED_OBSTACLES)
-        raise ResultFileError(f"not comparable: {listed}; --force compares them anyway")
+        are_disjoint = all(any(one.problems for one in results) and not common_problems(results) for results in columns)
+        advice = "name results that share problems" if are_disjoint else "--force compares them anyway"
+        raise ResultFileError(f"not comparable: {listed}; {advice}")
 
 
 def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:

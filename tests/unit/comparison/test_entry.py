@@ -215,6 +215,12 @@ def test_impossible_options_are_refused(benchmarks: str, options: dict[str, Any]
     assert refusal(compare, small_results(benchmarks, tries=2), **options).startswith(start)
 
 
+def test_force_is_not_advised_for_results_without_a_common_problem() -> None:
+    a, b = result("a", COUNTS, RUN), result("b", COUNTS, RUN)
+    b = b.model_copy(update={"problems": {f"other {name}": count for name, count in (b.problems or {}).items()}})
+    assert refusal(compare, [a, b]).endswith("; name results that share problems")
+
+
 @pytest.mark.parametrize(("limits", "end"), [(6, ""), (8, "; and 2 more")])
 def test_a_refusal_lists_six_reasons_and_force_keeps_all(limits: int, end: str) -> None:
     a, b = (result(name, COUNTS, RUN | {"limits": dict.fromkeys("stuvwxyz"[:limits], name)}) for name in "ab")
