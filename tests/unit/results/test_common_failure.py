@@ -90,6 +90,21 @@ def test_one_reason_whatever_the_program(outcome: Outcome, details: list[str], r
     assert (common.samples, common.problems) == (30, 3)
 
 
+@pytest.mark.parametrize(
+    ("before", "reason", "after"),
+    [
+        ("node:assert:90\n  throw error;\n  ^\n\n", "AssertionError [ERR_ASSERTION]: not equal:", "\n\n1 !== 2"),
+        ("Error: bad\n/tmp/main.js:1\nnull.x\n     ^\n\n", "TypeError: Cannot read", "\n    at f (main.js:1:6)"),
+        ("Error: bad\n", 'Exception in thread "main" java.lang.IllegalStateException: x', "\n\tat Main.main"),
+        ("Error: bad\n", "panic: runtime error: index out of range", "\n\ngoroutine 1 [running]:"),
+    ],
+)
+def test_a_crash_is_found_behind_what_the_program_printed(before: str, reason: str, after: str) -> None:
+    failure = found(RUNTIME, f"exit status 1\n{before}{reason}{after}")
+    assert failure is not None
+    assert failure.reason == reason
+
+
 def test_what_the_sample_says() -> None:
     empty = found(Outcome.NO_CODE, text="")
     assert empty is not None
