@@ -28,6 +28,7 @@ from halo_forge.errors import (
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import files_of_result, lacks_tries
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_in_child
@@ -234,7 +235,9 @@ def _complete_result(suite: Suite, spec: RunSpec, inputs_hash: str) -> Result | 
         return None
     with contextlib.suppress(OSError, ResultFileError):
         if _line_of(spec, inputs_hash) in (suite.folder / _COMPLETE_CELLS_FILE).read_bytes():
-            return load_results([str(spec.output)]).results[0]
+            result = load_results([str(spec.output)]).results[0]
+            files = files_of_result(result)  # without its samples, a run could not be resumed
+            return None if files.samples.exists() and lacks_tries(result, files) else result
     return None
 
 

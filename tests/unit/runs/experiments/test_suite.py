@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import threading
 from dataclasses import replace
 from pathlib import Path
@@ -101,6 +102,14 @@ def test_a_complete_cell_runs_again_if_the_user_asks_or_its_result_has_changed(c
     with Path("out/p/bad.json").open("a") as file:
         file.write("\n")
     assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p"]
+
+
+def test_a_complete_cell_runs_again_if_its_later_tries_were_deleted() -> None:
+    measured(suite(BAD, tries=2))
+    assert cells(measured(suite(BAD, tries=2))[1]) == ["[1/1] bad on p: complete"]
+    shutil.rmtree("out/p/bad.tries")
+    assert cells(measured(suite(BAD, tries=2))[1]) == ["[1/1] bad on p"]
+    assert Path("out/p/bad.tries").exists()
 
 
 def test_a_fresh_suite_that_stops_in_its_first_cell_resumes_without_the_old_results() -> None:
