@@ -42,6 +42,7 @@ from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
+from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
@@ -143,10 +144,14 @@ def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_r
         for side in design.sides:
             if isinstance(side, StoredResult):
                 _check_same_judge(side.whole, specs[sampled[0].name], cancel)
-        if not dry_run:
-            return plan_without_engines(specs, last.alpha, cancel)
-        plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
-    if len(looks) == 1:
+        if dry_run:
+            plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
+        else:
+            plan = plan_without_engines(specs, last.alpha, cancel)
+    if (groups := len(set(design.groups.values()))) < len(design.ids):  # the runs lack a stored result's groups
+        width, difference = half_width(groups), smallest_difference(groups, last.samples, last.alpha)
+        plan = replace(plan, precision=(replace(plan.precision[0], half_width=width, smallest_difference=difference),))
+    if len(looks) == 1 or not dry_run:
         return plan
     size = f"{pluralise(first.problems, 'problem')} with 1 sample each"
     return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))

@@ -33,7 +33,7 @@ from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import _max_samples, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
-from halo_forge.runs.precision import smallest_difference
+from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.steps import StepLog
 from halo_forge.training.summary import record_groups
 from halo_forge.types.episode import Step
@@ -704,6 +704,7 @@ def test_the_groups_of_a_stored_baseline_count_as_one_observation() -> None:
     write_answers("good.jsonl", **dict.fromkeys(IDS, (RIGHT,)), **dict.fromkeys("uvwxyz", (NO_CODE,)))
     run(model=BAD, samples=1, output="bad.json")
     record_groups(Path("bad.json"), dict.fromkeys(IDS, "g") | {name: name for name in "uvwxyz"})
+    assert planned("bad.json", GOOD).precision[0].half_width == half_width(7)
     decision, _ = decided("bad.json", GOOD)
     assert (decision.finding, decision.comparison.pairs[0].distinguishable) == (Conclusion.UNDECIDED, False)
 
