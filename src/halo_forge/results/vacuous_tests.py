@@ -8,8 +8,8 @@ import re
 from halo_forge.problems.code_prompts import parse_python
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
-# A suite is parsed only if a line has "assert (", or has a comparison and does not start with "assert".
-_MAY_BE_VACUOUS = re.compile(r"assert[ \t]*\(|^[ \t]*+(?!assert\b).*(?:[=!]=|[<>]| i[sn] )", re.MULTILINE)
+# A suite is parsed only if a statement has "assert (", or has a comparison and does not start with "assert".
+_MAY_BE_VACUOUS = re.compile(r"assert[ \t]*\(|(?:^|;)[ \t]*+(?!assert\b)[^;\n]*(?:[=!]=|[<>]|\bi[sn]\b)", re.MULTILINE)
 
 
 def has_vacuous_test(tests: str) -> bool:

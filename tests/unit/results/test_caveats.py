@@ -194,6 +194,8 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         pytest.param("if a: pass\n" + "elif b: pass\n" * 600 + "else:\n    f(1) == 2", True, id="long elif"),
         ("assert (f(1) ==", False),
         ("def check(c): assert (c(1), 2)", True),
+        ("assert a; f(2)==3", True),
+        ("f(1) in(1,2)", True),
         ('"Tests of f."\nprint(f(1) == 2)', True),
     ],
 )
