@@ -14,12 +14,13 @@ from halo_forge.cli.selftest import model, parts
 
 pytestmark = pytest.mark.slow
 
-# halo-forge ignores the software driver by its name. That driver miscalculates batches of more than 64 tokens.
+# halo-forge ignores the software driver by its name. That driver takes up to half a minute to compile a shader, and
+# each size of a batch needs other shaders, as does flash attention.
 WRAPPER = """#!/bin/sh
 export VK_ICD_FILENAMES={driver} GGML_VK_VISIBLE_DEVICES=0
 case $1 in
     --list-devices) {server} "$@" | sed s/llvmpipe/lavapipe/;;
-    *) exec {server} --ubatch-size 64 "$@" $MORE_OPTIONS;;
+    *) exec {server} --ubatch-size 1 --flash-attn off "$@" $MORE_OPTIONS;;
 esac
 """
 
@@ -58,6 +59,11 @@ def test_a_model_that_llama_cpp_leaves_on_the_cpu_is_reported_there(halo: Comman
     assert halo.json("r.json")["run"]["model"]["devices"] == [{"device": "CPU", "gpu_layers": 0, "layers": 3}]
 
 
-def test_its_tokens_agree_with_the_cpu(tmp_path: Path) -> None:
+@pytest.mark.parametrize("size", ["small", pytest.param("whole", marks=pytest.mark.nightly)])
+def test_its_tokens_agree_with_the_cpu(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: str) -> None:
+    if size == "small":
+        monkeypatch.setattr(parts, "LONG_PROMPTS", ())
+    else:  # the driver miscalculates batches of more than 64 tokens
+        monkeypatch.setenv("MORE_OPTIONS", "--ubatch-size 64 --flash-attn auto")
     check = parts.SelfTest(tmp_path, True, lambda event: None, threading.Event()).engine("llama-server")
     assert (check.works, check.used_gpu) == (True, True), check.detail
