@@ -51,8 +51,11 @@ def both(request: pytest.FixtureRequest) -> Iterator[Judges]:
 
 def verdict_of(judges: Judges, project: dict[str, Any], files: dict[str, str], **keys: Any) -> Verdict:
     problem = replace(read_row({"project": project, **keys}), wants_errors=True)
+    verifier = judges.verifier(problem.language, Limits())
+    for dependency in verifier.dependencies([problem]):
+        assert dependency.prepare().version is not None, dependency.state()
     answer = "\n".join(f"{path}\n```\n{text}\n```" for path, text in files.items())
-    return judge(judges.verifier(problem.language, Limits()), problem, Sample(problem.id, 0, answer))
+    return judge(verifier, problem, Sample(problem.id, 0, answer))
 
 
 def of_c(judges: Judges, source: str, project: dict[str, Any] = C, **keys: Any) -> Verdict:
@@ -193,10 +196,13 @@ JS_TESTS = f"""const test = require('node:test'), assert = require('node:assert'
 test('zero', () => assert.equal(twice(0), 0));
 test('large', () => assert.equal(twice({SECRET}), 2 * {SECRET}));
 """
+# Go needs half a minute to compile its standard library. So that is done once, and without optimisations.
+GO = """export CGO_ENABLED=0 GOMAXPROCS=1 GOGC=400 GOCACHE="$HOME/cache"; flags='all=-N -l -dwarf=false'"""
+GO_SETUP = f'{GO}; go build -gcflags="$flags" testing testing/internal/testdeps && cp -r "$GOCACHE" "$PREBUILT"'
 RUNNERS = {
     "go": (
         {"go.mod": "module p\n", "p_test.go": GO_TESTS},
-        'CGO_ENABLED=0 go test -vet=off -json ./... > "$REPORT"',
+        f'{GO}; cp -r "$PREBUILT/cache" "$GOCACHE" && go test -gcflags="$flags" -vet=off -json ./... > "$REPORT"',
         ("p.go", "package p\nfunc Twice(n int) int { return 2 * n }"),
     ),
     "cargo": (
@@ -219,6 +225,8 @@ def test_the_reports_of_real_runners_are_read(judges: Judges, tool: str) -> None
         pytest.skip(f"not installed: {tool}")
     files, test, (path, right) = RUNNERS[tool]
     project = {"files": files, "editable": path, "test": test, "expected_tests": ["zero", "large"]}
+    if tool == "go":
+        project["dependencies"] = {"setup": GO_SETUP}
     wrong, broken = (verdict_of(judges, project, {path: right.replace("2 * n", code)}) for code in ("n", "2 * * )"))
     assert (wrong.outcome, wrong.tests_passed) == (Outcome.WRONG_ANSWER, 1), wrong.detail
     assert SECRET in wrong.detail
