@@ -17,10 +17,11 @@ import httpx
 import jsonschema
 import pytest
 
-from e2e.conftest import HALO_FORGE, Answer, CommandLine
+from e2e.conftest import HALO_FORGE, HANG_S, Answer, CommandLine
 from e2e.test_cluster import judge_server
 from e2e.test_containers import THREE_ROWS, run
 from e2e.test_run import schema
+from e2e.warm import warm
 from support.agents import scripted
 from support.environments import add_pytest, make_environment
 from support.instances import BUG, FIXED, FORGING_CONFTEST, HIDDEN_NUMBER, REPOSITORY, SOURCE, Shapes, prediction
@@ -46,8 +47,13 @@ class Machine:
     python: str
     env: dict[str, str]
 
-    def score(self, halo: CommandLine, *options: str) -> Answer:
-        return halo(*SCORE, "--python", self.python, *options, env=self.env)
+    def run(self, halo: CommandLine, *words: str, **changes: str) -> Answer:
+        """Run a command with `env` and `changes`. A fork will do, since no module reads them when it is imported."""
+        environment = halo.environment(self.env | changes)
+        return Answer(*warm().run([str(HALO_FORGE), *words], halo.directory, environment, HANG_S))
+
+    def score(self, halo: CommandLine, *options: str, **changes: str) -> Answer:
+        return self.run(halo, *SCORE, "--python", self.python, *options, **changes)
 
 
 @pytest.fixture(scope="module")
@@ -144,18 +150,18 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert (plan["problems"], plan["samples"], plan["judged"], plan["downloads"]) == (1, 1, 1, [])
     assert "are left out: 5 of 6 ('acme__shapes-2': the gold patch fails here" in plan["warnings"][0]
 
-    check = halo("data", "check", "set.jsonl", "--limit", "3", "--python", machine.python, env=machine.env)
+    check = machine.run(halo, "data", "check", "set.jsonl", "--limit", "3", "--python", machine.python)
     assert check.status == 3
     assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
 
 
 def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine: Machine) -> None:
     shapes = machine.shapes
-    env = {**machine.env, "XDG_CACHE_HOME": str(halo.directory / "cache")}
+    env = {"XDG_CACHE_HOME": str(halo.directory / "cache")}
     others = (shapes.record(3, repo="acme/one"), shapes.record(4, repo="acme/two"))
     halo.write("set.jsonl", shapes.record(1, environment=ENVIRONMENT), shapes.record(2), *others)
     halo.write("preds.jsonl", prediction("", 1))
-    plan = halo(*SCORE, "--dry-run", env=env)
+    plan = machine.run(halo, *SCORE, "--dry-run", **env)
     assert (plan.status, plan.err) == (0, "")
     assert "1 sample to judge" in plan.out
     assert "1 environment for 1 instance (about 14 s of CPU time): about 206 MB" in plan.out
@@ -163,9 +169,9 @@ def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine:
     assert not [*halo.directory.glob("r.*"), *halo.directory.glob("cache/*/swe-bench/*")]
 
     halo.write("preds.jsonl", *(prediction("", number) for number in (2, 3, 4)))
-    plan = halo(*SCORE, "--dry-run", "--python", machine.python, env=env)
+    plan = machine.score(halo, "--dry-run", **env)
     assert "HALO_FORGE_REPOS has no clone of acme/one, acme/two" in plan.err
-    prepared = halo("data", "prepare", "set.jsonl", "--limit", "1", "--python", machine.python, env=env)
+    prepared = machine.run(halo, "data", "prepare", "set.jsonl", "--limit", "1", "--python", machine.python, **env)
     assert (prepared.status, prepared.out) == (0, "acme__shapes-1: ready\n")
 
 
@@ -191,7 +197,7 @@ def test_a_failed_check_names_what_the_tests_lacked(halo: CommandLine, machine: 
     skipping["eval_script"] = skipping["eval_script"].replace("/testbed/tests/test_shapes.py", "tests")
     skipping["PASS_TO_PASS"] = ["tests/test_more.py::test_units"]
     halo.write("set.jsonl", shapes.record(1, patch=shapes.patch({SOURCE: offline})), skipping)
-    answer = halo("data", "prepare", "set.jsonl", "--python", machine.python, env=machine.env)
+    answer = machine.run(halo, "data", "prepare", "set.jsonl", "--python", machine.python)
     first, second = answer.out.splitlines()
     assert first.endswith("; the tests have no network here, and their log says 'Network is unreachable'")
     assert second.endswith("::test_units' did not run; the log says that these were not found: pint")
@@ -214,7 +220,7 @@ def test_predictions_keep_their_models_and_missing_ones_are_counted(halo: Comman
 def test_a_record_of_ones_own_without_an_environment_asks_for_one(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     halo.write("preds.jsonl", prediction(""))
-    assert "judge it in an environment of yours with --python ENV" in halo(*SCORE, env=machine.env).complaint
+    assert "judge it in an environment of yours with --python ENV" in machine.run(halo, *SCORE).complaint
 
 
 def test_common_mistakes_in_a_script_are_named(halo: CommandLine, machine: Machine) -> None:
@@ -261,7 +267,7 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     fix += "; mkdir 'src/GIT~1' && touch 'src/GIT~1/a.py'"
     with serving(scripted({"rectangle": [search, fix]}), context=40_000) as server:
         options = ("-m", server.url, "-p", "set.jsonl", "--python", machine.python, "--sandbox", sandbox)
-        answer = halo("benchmark", "run", *options, "-o", "r.json", "--no-hardware-metrics", env=machine.env)
+        answer = machine.run(halo, "benchmark", "run", *options, "-o", "r.json", "--no-hardware-metrics")
     assert answer.status == 0, answer.err
     (sample,) = verdicts(halo)
     found, fixed = (step["calls"][0]["output"] for step in sample["episode"]["steps"][:2])
@@ -277,8 +283,8 @@ def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})), prediction("x"))
     with judge_server("--python", machine.python, env=machine.env) as (address, _):
-        options = ("--python", machine.python, "--cluster", address)
-        answer = halo(*SCORE, *options, env={"HALO_FORGE_REPOS": str(halo.directory)})  # only the server has a clone
+        env = {"HALO_FORGE_REPOS": str(halo.directory), "XDG_CACHE_HOME": os.environ["XDG_CACHE_HOME"]}
+        answer = machine.score(halo, "--cluster", address, **env)  # only the server has a clone
     assert answer.status == 0, answer.err
     assert [line["outcome"] for line in verdicts(halo)] == ["accepted", "bad_edit"]
 
@@ -352,7 +358,7 @@ def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: Comma
     kill_when(halo.start(*SCORE, "--workers", "1", env=env), lambda: samples.exists() and samples.stat().st_size > 0)
     assert other.communicate()[0] == "acme__shapes-1: ready\n"
     assert len(verdicts(halo)) < len(patches)
-    answer = halo(*SCORE, env=env)
+    answer = machine.run(halo, *SCORE, **env)
     assert answer.status == 0, answer.err
     assert "building" not in answer.err
     assert "setting up" not in answer.err
@@ -360,7 +366,7 @@ def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: Comma
     assert "python 3.9.20, 6 pins, build 1" in halo.json("r.json")["run"]["tools"].values()
     assert len(list(cache.glob("environment-*"))) == len(list(cache.glob("instance-*"))) == 1
 
-    assert "clones, environments and checked instances; limit 30 GB" in halo("cache", env=env).out
-    assert halo("cache", "--clear", "swe-bench", env=env).status == 0
+    assert "clones, environments and checked instances; limit 30 GB" in machine.run(halo, "cache", **env).out
+    assert machine.run(halo, "cache", "--clear", "swe-bench", **env).status == 0
     assert not any(cache.iterdir())
     shutil.rmtree(cache.parent)
