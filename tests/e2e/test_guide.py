@@ -1,6 +1,7 @@
-"""The commands of every page in docs/guide, in a real shell and at a small size.
+"""The commands of every page in docs/guide, at a small size.
 
-Each ``sh`` block is run, in the page's order and in one directory. Words after a block's language change that:
+Each ``sh`` block is run, in the page's order and in one directory: by a real shell, unless it only calls halo-forge
+with plain words. Words after a block's language change that:
 
 - ``setup``: the block installs or downloads something, or needs a large model, and is not run. `stand_ins` provides
   what it would leave.
@@ -25,15 +26,17 @@ from pathlib import Path
 import pytest
 from markdown_it import MarkdownIt
 
-from e2e.conftest import HALO_FORGE, CommandLine
+from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from support.histories import commit
 from support.repositories import make_shop
 
 GUIDE = Path(__file__).parents[2] / "docs/guide"
 # The most that each size may be, as an option, a key of a suite or a keyword. `decide` needs more than 6 problems.
 SIZES = {"limit": 8, "samples": 2, "max-tokens": 4, "max_completion_length": 4, "max_steps": 1}
+LONGEST_S = 3600  # one page trains a real model at night
 BUILT_IN = "--model smollm2-135m"
 HUB_MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
+PLAIN_COMMAND = re.compile(r"halo-forge [\w ./:,=-]+")  # a shell would only split it at the spaces
 
 
 @dataclass(frozen=True)
@@ -62,7 +65,7 @@ def pages() -> Iterator[object]:
         if quick:
             yield pytest.param(quick, id=page.stem, marks=engine_marks(quick))
         if quick != blocks:
-            marks = [pytest.mark.nightly, pytest.mark.timeout(3600), *engine_marks(blocks)]  # one trains a real model
+            marks = [pytest.mark.nightly, pytest.mark.timeout(LONGEST_S), *engine_marks(blocks)]
             yield pytest.param(blocks, id=f"{page.stem}-whole", marks=marks)
 
 
@@ -74,9 +77,9 @@ def engine_marks(blocks: list[Block]) -> list[pytest.MarkDecorator]:
 
 
 def shrunk(block: Block) -> str:
-    if "small" in block.marks:
-        return f"{block.text.rstrip()} {block.marks['small']}"  # of an option that is given twice, the last one counts
     text = block.text if "nightly" in block.marks else block.text.replace(BUILT_IN, "--model small.gguf")
+    if "small" in block.marks:
+        return f"{text.rstrip()} {block.marks['small']}"  # of an option that is given twice, the last one counts
     sizes = re.compile(rf"\b({'|'.join(SIZES)})( ?=? ?)(\d+)")
     return sizes.sub(lambda found: f"{found[1]}{found[2]}{min(int(found[3]), SIZES[found[1]])}", text)
 
@@ -101,17 +104,29 @@ def stand_ins(text: str, directory: Path, request: pytest.FixtureRequest) -> Non
         (directory / "env").symlink_to(shop.environment)
 
 
+def run(text: str, halo: CommandLine) -> Answer:
+    """Run a block up to its first failure. Plain commands need no shell, which saves them halo-forge's imports."""
+    lines = text.replace("\\\n", "").splitlines()
+    if all(map(PLAIN_COMMAND.fullmatch, lines)):
+        for line in lines:
+            if (answer := halo(*line.split()[1:], timeout=LONGEST_S)).status != 0:
+                break
+        return answer
+    environment = halo.environment({"PATH": f"{HALO_FORGE.parent}{os.pathsep}{os.environ['PATH']}"})
+    command = ["/bin/sh", "-ec", text]
+    done = subprocess.run(command, cwd=halo.directory, env=environment, capture_output=True, text=True, check=False)
+    return Answer(done.returncode, done.stdout, done.stderr)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("blocks", list(pages()))
 def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
     stand_ins("\n".join(map(shrunk, blocks)), halo.directory, request)
-    environment = halo.environment({"PATH": f"{HALO_FORGE.parent}{os.pathsep}{os.environ['PATH']}"})
 
     for block in blocks:
         text = shrunk(block)
         if "file" in block.marks:
             (halo.directory / block.marks["file"]).write_text(text, encoding="utf-8")
             continue
-        command = ["/bin/sh", "-ec", text]
-        done = subprocess.run(command, cwd=halo.directory, env=environment, capture_output=True, text=True, check=False)
-        assert str(done.returncode) in block.marks.get("status", "0").split(","), f"{text}\n{done.stdout}{done.stderr}"
+        answer = run(text, halo)
+        assert str(answer.status) in block.marks.get("status", "0").split(","), f"{text}\n{answer.out}{answer.err}"
