@@ -217,23 +217,17 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
 
 
 @contextmanager
-def exclusive_file_lock(
-    path: Path, on_wait: Callable[[], None], on_error: Callable[[Path, OSError], Exception]
-) -> Iterator[None]:
-    """Hold an exclusive lock on the file `path`, which is created if needed.
+def exclusive_lock(key: object, on_wait: Callable[[], None]) -> Iterator[None]:
+    """Hold a lock on `key` against all other users of the cache. Raises `OSError` if the cache can't be written.
 
     Args:
         on_wait: called repeatedly while someone else holds the lock.
-        on_error: returns the exception to raise if the file can't be created, given its directory and the error.
     """
     import fcntl  # Windows lacks it, and imports this module to read results
 
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        lock = path.open("a")
-    except OSError as error:
-        raise on_error(path.parent, error) from error
-    with lock:
+    path = cache_path("dependency-locks", key)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with path.open("a") as lock:
         while True:
             with suppress(BlockingIOError):
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

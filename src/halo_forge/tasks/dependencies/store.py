@@ -18,13 +18,13 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, cached_directory, exclusive_file_lock, part_directory, remove_directory
-from halo_forge.errors import UserError, quote
+from halo_forge._util.cache import cache_path, cached_directory, exclusive_lock, part_directory, remove_directory
+from halo_forge.errors import UserError, os_errors, quote
 
 _CACHE_KIND = "dependencies"
-_LOCKS = "dependency-locks"
 _STATE_FILE = "state.json"
 _TIMEOUT_S = 1800
+_UNWRITABLE_ADVICE = "set XDG_CACHE_HOME to a directory that you can write"
 
 
 class DependencyError(UserError):
@@ -87,8 +87,8 @@ class Dependency:
         """
         if not fresh and (state := self.state()) is not None and state.version is not None:
             return state
-        lock = cache_path(_LOCKS, self.key)  # several judges on one machine may get here at once
-        with exclusive_file_lock(lock, on_wait, _unwritable_error):
+        locks = str(part_directory("dependency-locks"))  # several judges on one machine may get here at once
+        with os_errors(UserError, locks, _UNWRITABLE_ADVICE), exclusive_lock(self.key, on_wait):
             if fresh or self.installed_version() is None:
                 remove_directory(self.directory)
                 cached_directory(_CACHE_KIND, self.key, self._fill, UserError)
@@ -176,7 +176,3 @@ def _read_state(directory: Path) -> State | None:
     with suppress(OSError, ValueError, TypeError):
         return State(**json.loads((directory / _STATE_FILE).read_bytes()))
     return None
-
-
-def _unwritable_error(cache: Path, error: OSError) -> UserError:
-    return UserError(f"{cache}: {error.strerror or error}; set XDG_CACHE_HOME to a directory that you can write")

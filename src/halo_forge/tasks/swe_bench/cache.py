@@ -19,7 +19,7 @@ from halo_forge._util.cache import (
     cache_path,
     directory_bytes,
     evict,
-    exclusive_file_lock,
+    exclusive_lock,
     free_bytes,
     lock_directory,
     part_directory,
@@ -65,8 +65,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
     """
     if fresh or not is_complete(path):
         try:
-            lock_file = cache_path("dependency-locks", path.name)
-            with exclusive_file_lock(lock_file, tick, lambda _, error: unwritable(error)):
+            with exclusive_lock(path.name, tick):
                 if fresh or not is_complete(path):  # another process may have built it meanwhile
                     _build(path, fill)
         except OSError as error:
