@@ -15,7 +15,9 @@ import tempfile
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Self
+from typing import Any
+
+from halo_forge._util.closing import Closeable
 
 # Ignore signals (a scheduler sends SIGTERM to every process), wait for EOF, sleep $1 seconds, then kill the group.
 _WATCHDOG_SCRIPT = """trap '' HUP INT TERM; read -r _; [ "$1" = 0 ] || sleep "$1"; kill -KILL 0"""
@@ -30,7 +32,7 @@ def python_module(module: str, *arguments: str) -> list[str]:
     return [sys.executable, "-P", "-m", module, *arguments]
 
 
-class Child:
+class Child(Closeable):
     """A running child process and everything that it starts. As a context manager, it is closed at the end.
 
     Attributes:
@@ -54,12 +56,6 @@ class Child:
             self.kill()
             self._release_watchdog()
             raise
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     def kill(self) -> None:
         """Kill the child and everything that it started. Any thread may call this, also after `close`."""

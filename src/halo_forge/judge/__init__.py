@@ -19,6 +19,7 @@ from typing import Any
 from weakref import WeakSet
 
 from halo_forge._util.child import after_fork
+from halo_forge._util.closing import Closeable
 from halo_forge.errors import UserError, reword_options_in_errors
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
@@ -31,7 +32,7 @@ _END_TIMEOUT_S = 10.0  # how long `close` waits for the judging process before k
 _KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}
 
 
-class Judge:
+class Judge(Closeable):
     """Judges answers in the sandbox. Safe to use from several threads.
 
     Its processes start at first use, and again after a fork. It can be pickled; the copy has its own processes. After a
@@ -86,12 +87,6 @@ class Judge:
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Judge.from_config, (self._config, self._workers)
-
-    def __enter__(self) -> Judge:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     def __call__(self, answer: str, **problem: Any) -> Verdict:
         """Judge one answer. The keywords are the keys of halo-forge's problem format (docs/reference/formats.md)."""

@@ -31,6 +31,7 @@ from collections.abc import Iterator
 from importlib.util import find_spec
 from pathlib import Path
 
+from halo_forge._util.closing import on_failure
 from halo_forge.errors import JudgeError, SandboxError, last_line
 from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.bubblewrap_mounts import mount_arguments
@@ -206,11 +207,8 @@ class BubblewrapSandbox:
             process, control = spawn_zygote(kind, [*argv, "--"], fds.inherited, {MARK: self._guard.mark}, stdin)
             outer_ids = None if self._as_root else (os.getuid(), os.getgid())
             zygote = RunningZygote(process, control, uid, outer_ids)
-            try:
+            with on_failure(zygote.close):
                 zygote.wait_until_ready(self._filter or b"")
-            except BaseException:
-                zygote.close()
-                raise
             zygote.on_close = uids.pop_all().close
             return zygote
 

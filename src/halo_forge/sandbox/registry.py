@@ -24,6 +24,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
+from halo_forge._util.closing import on_failure
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import JudgeError, SandboxError, Shortage
 from halo_forge.sandbox import proc
@@ -135,15 +136,12 @@ def _tier_of_environment() -> Tier | None:
 
 def _smoke_tested(sandbox: Sandbox) -> Sandbox:
     """Run a test program in `sandbox` and return the sandbox. If the test fails, close it and raise the error."""
-    try:
+    with on_failure(sandbox.close):
         if sandbox.tier is Tier.STRICT and not Path(WORKDIR).is_dir():
             raise SandboxError(f"there is no directory {WORKDIR}; make it: mkdir -m 1777 {WORKDIR}")
         execution = sandbox.run(_TEST_COMMAND)
         if execution.exit_code != 0:
             raise JudgeError(execution.stderr.decode(errors="replace").strip())
-    except BaseException:
-        sandbox.close()
-        raise
     return sandbox
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
 
+from halo_forge._util.closing import Closeable
 from halo_forge.store import files as disk
 from halo_forge.store.files import Appender, RunFiles
 from halo_forge.store.following import line_at
@@ -40,7 +41,7 @@ from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, r
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
 
-class RunStore(AbstractContextManager["RunStore"]):
+class RunStore(Closeable):
     """A run on disk. Create it with `open` and use it as a context manager.
 
     A sample of the run is *judged*, *waiting* (generated but not judged) or missing. The caller knows which samples the
@@ -318,9 +319,6 @@ class RunStore(AbstractContextManager["RunStore"]):
         """Sync everything to the disk and release the run. May be called twice."""
         with self._mutex, self._locks, closing(self._generated), closing(self._samples):
             self._closed = True
-
-    def __exit__(self, *error: object) -> None:
-        self.close()
 
     @contextmanager
     def _writing(self) -> Iterator[None]:

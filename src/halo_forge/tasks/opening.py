@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-from contextlib import AbstractContextManager
 
+from halo_forge._util.closing import Closeable, on_failure
 from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.environment import raise_open_files
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
@@ -15,7 +15,7 @@ from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.python.interpreter import find_interpreter
 
 
-class OpenJudge(AbstractContextManager["OpenJudge"]):
+class OpenJudge(Closeable):
     """A verifier and the tasks, with the sandbox that they use. As a context manager, it closes the sandbox on exit."""
 
     def __init__(self, sandbox: FairSandbox, context: JudgeContext, tasks: Tasks) -> None:
@@ -25,9 +25,6 @@ class OpenJudge(AbstractContextManager["OpenJudge"]):
         self.verifier = tasks.named_verifier
         self._prepared_languages: set[Language] = set()
         self._prepare_lock = threading.Lock()
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     @property
     def packages(self) -> dict[str, str]:
@@ -63,10 +60,7 @@ def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> Op
     raise_open_files()
     python = None if config.python is None else find_interpreter(config.python)
     sandbox = open_sandbox(unsafe=config.unsafe, tier=named_tier(config.sandbox), cancel=cancel)
-    try:
+    with on_failure(sandbox.close):
         flags = None if config.compile_flags is None else tuple(config.compile_flags)
         context = JudgeContext(sandbox, config.limits, flags, python, cancel, config.serves_clients, config)
         return OpenJudge(sandbox, context, Tasks(context, config.verifier))
-    except BaseException:
-        sandbox.close()
-        raise

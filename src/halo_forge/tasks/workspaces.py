@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from halo_forge._util.closing import on_failure
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.environment import PATH
@@ -97,14 +98,11 @@ def run_set_up(workspace: Workspace, script: str, error_prefix: str) -> None:
     Raises:
         JudgeError: the script fails. The workspace is closed then.
     """
-    try:
+    with on_failure(workspace.close):
         execution = workspace.run(script, timeout_s=_SET_UP_S)
         if execution.exit_code != 0:
             raise JudgeError(f"{error_prefix}: {execution.failure_reason}")
         workspace.mark()
-    except BaseException:
-        workspace.close()
-        raise
 
 
 def existing_paths(paths: Sequence[Path]) -> list[Path]:

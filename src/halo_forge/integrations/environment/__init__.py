@@ -13,10 +13,11 @@ import threading
 import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractAsyncContextManager, contextmanager, suppress
 from typing import Any, ClassVar, NamedTuple
 
 from halo_forge._util.child import after_fork
+from halo_forge._util.closing import Closeable, on_failure
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux, reword_options_in_errors
 from halo_forge.integrations.environment.trl import Agent, TrlRollouts
@@ -48,7 +49,7 @@ class Description(NamedTuple):
     max_episodes: int | None
 
 
-class Environment(AbstractContextManager["Environment"], AbstractAsyncContextManager["Environment"]):
+class Environment(Closeable, AbstractAsyncContextManager["Environment"]):
     """The problems of a set as tasks for an agent, with the prompts, limits and verdicts of ``benchmark run --agent``.
 
     Safe to use from several threads. It can be pickled, and used after a fork; the copy has its own processes.
@@ -100,9 +101,6 @@ class Environment(AbstractContextManager["Environment"], AbstractAsyncContextMan
     def __getstate__(self) -> dict[str, object]:
         return {name: vars(self)[name] for name in ("_opening", "_directory", "_description")}
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
     async def __aexit__(self, *_: object) -> None:
         await asyncio.to_thread(self.close)
 
@@ -138,21 +136,15 @@ class Environment(AbstractContextManager["Environment"], AbstractAsyncContextMan
             JudgeError: the workspace can't be opened, or the problem's reference solution fails on this machine.
         """
         episode = self.start(problem_id)
-        try:
+        with on_failure(episode.abandon):
             episode._opened.result()
-        except BaseException:
-            episode.abandon()
-            raise
         return episode
 
     async def aopen(self, problem_id: str) -> OpenEpisode:
         """Like `open`, without blocking the event loop."""
         episode = self.start(problem_id)
-        try:
+        with on_failure(episode.abandon):
             await asyncio.wrap_future(episode._opened)
-        except BaseException:
-            episode.abandon()
-            raise
         return episode
 
     def start(self, problem_id: str) -> OpenEpisode:
@@ -194,7 +186,7 @@ class Environment(AbstractContextManager["Environment"], AbstractAsyncContextMan
             return self._remote
 
 
-class OpenEpisode(AbstractContextManager["OpenEpisode"], AbstractAsyncContextManager["OpenEpisode"]):
+class OpenEpisode(Closeable, AbstractAsyncContextManager["OpenEpisode"]):
     """One attempt at a problem, in a workspace of its own. Its calls take effect in the order in which they are made.
 
     If halo-forge fails, a method raises `JudgeError`, and so does every later one: such an episode has no reward. An
@@ -216,9 +208,6 @@ class OpenEpisode(AbstractContextManager["OpenEpisode"], AbstractAsyncContextMan
         # `_finalizer.alive` means that the episode is open, and only the first `detach()` returns a true value.
         self._finalizer = weakref.finalize(self, self._remote.notify, "close_episode", self._key)
         self._opened = self._submit("open", problem_id)
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()

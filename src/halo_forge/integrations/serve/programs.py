@@ -19,6 +19,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 from weakref import WeakValueDictionary
 
+from halo_forge._util.closing import on_failure
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits, ThreadCancel
 from halo_forge.tasks.opening import open_judge
@@ -89,11 +90,8 @@ class ProgramRunner:
         self._builds: OrderedDict[ProgramToRun, BuildResult] = OrderedDict()
         # One lock per program that is being built; it is dropped when nobody uses it.
         self._build_locks: WeakValueDictionary[ProgramToRun, asyncio.Lock] = WeakValueDictionary()
-        try:
+        with on_failure(self.close):
             self._prepare(Language.PYTHON)
-        except BaseException:
-            self.close()
-            raise
 
     async def tools(self, languages: frozenset[Language]) -> dict[str, str]:
         """Test the toolchains of `languages` and return their versions. Raises `ToolchainError` if one is broken."""

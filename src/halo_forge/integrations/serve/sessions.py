@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
 
+from halo_forge._util.closing import on_failure
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.integrations.environment import EPISODE_OVER, Environment, OpenEpisode
 from halo_forge.integrations.serve import Refused
@@ -70,11 +71,8 @@ class Sessions:
     async def seed(self, problem_id: str) -> str:
         """Wait for a free slot, start a session, and return its id. Its workspace opens in the background."""
         await self._wait_for_slot()
-        try:
+        with on_failure(self._free_slots.release):
             episode = self._environment.start(problem_id)
-        except BaseException:
-            self._free_slots.release()
-            raise
         session_id = secrets.token_urlsafe()
         self._open[session_id] = _Session(episode, self._schedule_expiry(session_id))
         return session_id

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.closing import on_failure
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Volume, Zygote
 from halo_forge.sandbox.confined import calls, mounts
@@ -107,11 +108,8 @@ def start_zygote(
         resources.enter_context(control)
         writable = directory.workdir("job"), directory.shared_memory("job")
         zygote = ConfinedZygote(process, control, uid, outer_ids=None, workdir=workdir, writable=writable)
-        try:
+        with on_failure(zygote.close):
             zygote.wait_until_ready(calls.filter_program(token=token), settings)
-        except BaseException:
-            zygote.close()
-            raise
         zygote.on_close = resources.pop_all().close
         return zygote
 

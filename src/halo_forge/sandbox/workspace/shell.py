@@ -10,8 +10,8 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Self
 
+from halo_forge._util.closing import Closeable
 from halo_forge._util.masking import masked
 from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, quote_path, require_linux
 from halo_forge.sandbox.base import (
@@ -45,7 +45,7 @@ _YEAR_S = 365 * 24 * 3600
 _PROGRAM_OUTPUT_BYTES = 64 * 1024 * 1024
 
 
-class Workspace:
+class Workspace(Closeable):
     """A tree of files in a sandbox, and a new bash for each command. The tree and /tmp outlive the commands.
 
     Use it as a context manager, or call `close`. Calls from several threads take turns; different workspaces run side
@@ -361,12 +361,6 @@ class Workspace:
         with self._lock:
             self._is_open = False
             self._resources.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     @contextlib.contextmanager
     def _exclusive(self) -> Iterator[None]:
