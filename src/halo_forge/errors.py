@@ -160,6 +160,15 @@ def os_errors(make_error: Callable[[str], Exception], what: str, advice: str = "
         raise make_error(f"{message}; {advice}" if advice else message) from error
 
 
+@contextmanager
+def convert_errors(*kinds: type[Exception], to: Callable[[str], Exception], prefix: str = "") -> Iterator[None]:
+    """Turn an error of one of these kinds into the error that `to` makes of ``PREFIX: the original message``."""
+    try:
+        yield
+    except kinds as error:
+        raise to(f"{prefix}: {error}" if prefix else str(error)) from error
+
+
 def last_line(output: bytes) -> str:
     """The last line of a program's output, for a one-line error message; empty if there was no output."""
     lines = output.decode(errors="replace").strip().splitlines()

@@ -15,7 +15,7 @@ from typing import Annotated, NamedTuple
 from pydantic import BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source, read_records
-from halo_forge.errors import ProblemFileError, quote
+from halo_forge.errors import ProblemFileError, convert_errors, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.problems.selection import Selection
@@ -118,10 +118,8 @@ def _with_unix_lines(script: str) -> str:
 def load(name: str, selection: Selection) -> ProblemSet:
     """One of `SETS`. SWE-bench's repository is cloned at the first use."""
     source = Source(name, ProblemFileError)
-    try:
+    with convert_errors(DependencyError, to=source.invalid):
         content = official_clone(RECORDS_COMMIT).read(RECORDS_COMMIT, SETS[name].path)
-    except DependencyError as error:
-        raise source.invalid(str(error)) from error
     records = read_records(io.BufferedReader(io.BytesIO(content)), source)
     return replace(build_set(name, OFFICIAL_REPOSITORY, records, FORMAT, source, selection), revision=RECORDS_COMMIT)
 

@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
-from halo_forge.errors import JudgeError, SandboxError, Shortage, ToolchainError
+from halo_forge.errors import JudgeError, SandboxError, Shortage, ToolchainError, convert_errors
 from halo_forge.sandbox.environment import MEBIBYTE, PATH, judge_errors
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Task
@@ -86,9 +86,7 @@ class AgentWorkspaces:
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[AgentShell]:
         task = self._tasks.of(problem)
         (self._check or task.check)(problem)
-        try:
+        with convert_errors(SandboxError, to=JudgeError):  # a workspace that can't be opened fails only its episode
             workspace = task.open(problem, path)
-        except SandboxError as error:  # a workspace that can't be opened fails only its episode
-            raise JudgeError(str(error)) from error
         with workspace:
             yield AgentShell(task, problem, workspace, env, cpu_s)

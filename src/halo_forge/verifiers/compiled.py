@@ -21,7 +21,7 @@ from pathlib import Path
 
 from halo_forge._util.verbose import show_once
 from halo_forge.answers.extract import Refusal, extract_program
-from halo_forge.errors import JudgeError, ToolchainError, quote
+from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
 from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import (
     Case,
@@ -106,10 +106,8 @@ class CompiledVerifier:
 
     def _self_test(self, spec: CompiledLanguage) -> None:
         problem = Problem(id="self-test", prompt="", language=spec.language, cases=(Case("", "ready\n"),))
-        try:
+        with convert_errors(JudgeError, to=ToolchainError, prefix=f"{spec.compiler} does not work in the sandbox"):
             verdict = self.verify(problem, Sample("self-test", 0, spec.self_test, SampleForm.COMPLETION))
-        except JudgeError as error:
-            raise ToolchainError(f"{spec.compiler} does not work in the sandbox: {error}") from error
         if not verdict.passed:
             flags = self.context.compile_flags
             if flags is None:
@@ -179,10 +177,8 @@ class CompiledVerifier:
         return run_cases(problem, limits, runs, builder, checker_of(self.context, problem))
 
     def _verify_with_tests(self, problem: Problem, sample: Sample, code: str) -> Verdict:
-        try:
+        with convert_errors(ToolchainError, to=JudgeError):
             toolchain = self.toolchain_for_tests(problem)
-        except ToolchainError as error:
-            raise JudgeError(str(error)) from error
         verdict = self._run_tests(toolchain, problem, sample, code)
         if verdict.passed:
             return verdict

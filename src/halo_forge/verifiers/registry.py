@@ -19,7 +19,7 @@ from importlib.metadata import EntryPoint, entry_points
 from halo_forge import _compat
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion
-from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError
+from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError, convert_errors
 from halo_forge.store.lines import JudgedSample, Times, decode_judged, encode_judged
 from halo_forge.types import Language, Outcome, Problem, Sample, TestStyle, Verdict
 from halo_forge.verifiers import custom
@@ -67,11 +67,9 @@ class AutoVerifier:
 
     def _prepare_for_answer(self, language: Language) -> None:
         with self._prepare_lock:
-            try:
-                if language not in self.versions:
+            if language not in self.versions:
+                with convert_errors(ToolchainError, to=JudgeError, prefix=f"the answer is in {language.info.title}"):
                     self.prepare(frozenset({language}))
-            except ToolchainError as error:
-                raise JudgeError(f"the answer is in {language.info.title}: {error}") from error
 
 
 class PluginVerifier:

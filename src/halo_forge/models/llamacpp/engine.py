@@ -41,7 +41,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.verbose import show_once
-from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
+from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused, convert_errors
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
     LLAMACPP_NAMES,
@@ -366,10 +366,8 @@ def _generate(
             errors.append(error)
         return bool(errors) or stopped() or (stream.ends_early and not stream.missing)
 
-    try:
+    with convert_errors(Exception, to=EngineError, prefix=f"llama.cpp failed on problem '{problem_id}'"):
         model.generate(body, receive)
-    except Exception as error:
-        raise EngineError(f"llama.cpp failed on problem '{problem_id}': {error}") from error
     if errors:
         raise errors[0]
     if stream.missing and not stopped():

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from halo_forge.errors import JudgeError, SandboxError, last_line
+from halo_forge.errors import JudgeError, SandboxError, convert_errors, last_line
 from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.confined import calls
 from halo_forge.sandbox.confined.directory import remove_abandoned, temporary_directory
@@ -127,7 +127,7 @@ class ConfinedSandbox:
 
     def _run_in_session(self, zygotes: ZygotePool, command: Command, gauge: Gauge) -> Execution:
         kind = executor(command.read_only, command.hidden)
-        try:
+        with convert_errors(OSError, ZygoteFailed, to=JudgeError, prefix="the sandbox failed"):
             with zygotes.acquire(kind) as zygote:
                 zygote.usable = not zygote.is_over()  # if it was killed while it was idle, the pool replaces it
             with zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
@@ -137,8 +137,6 @@ class ConfinedSandbox:
                 if not zygote.can_isolate:
                     raise ZygoteFailed(last_line(execution.stderr or execution.stdout) or "a fork can't be isolated")
                 return fds.completed(execution, fork.exit_code(execution))
-        except (OSError, ZygoteFailed) as error:
-            raise JudgeError(f"the sandbox failed: {error}") from error
 
     def _reserved_uid(self) -> contextlib.AbstractContextManager[int | None]:
         return self._user_ids.uid() if self._user_ids else contextlib.nullcontext()
@@ -149,10 +147,8 @@ class ConfinedSandbox:
     def _start_as(
         self, user: contextlib.AbstractContextManager[int | None], kind: Zygote, volume: Volume | None = None
     ) -> ConfinedZygote:
-        try:
+        with convert_errors(OSError, to=NoZygotes):
             return start_zygote(kind, self._temporary_directory, user, self.landlock, volume)
-        except OSError as error:
-            raise NoZygotes(str(error)) from error
 
     def close(self) -> None:
         """Stop the zygotes, and unlock the user ids."""

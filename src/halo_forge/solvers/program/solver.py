@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.errors import JudgeError, ToolchainError, convert_errors
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool, encodable
 from halo_forge.models.wire.served.base import Incoming
@@ -104,10 +104,8 @@ class ProgramSolver:
     def _first_request(self, launcher: Launcher, engine: Engine, workspaces: LocalWorkspaces) -> Incoming:
         if self.program.settings.shell_tool is not None:
             probe.tool_advice(engine, has_text_format=False)
-        try:
+        with convert_errors(JudgeError, to=ToolchainError, prefix=f"{self.program.option} could not be tried"):
             return check_program(launcher, workspaces, engine.settings.max_total_tokens)
-        except JudgeError as error:
-            raise ToolchainError(f"{self.program.option} could not be tried: {error}") from error
 
 
 @dataclass(frozen=True, slots=True)

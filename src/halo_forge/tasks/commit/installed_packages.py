@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.masking import find_secrets, masked
-from halo_forge.errors import JudgeError, ToolchainError, quote
+from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
 from halo_forge.sandbox.base import WORKDIR, Command
 from halo_forge.tasks.dependencies import installed
 from halo_forge.tasks.dependencies.installed.base import Packages
@@ -113,10 +113,8 @@ class CommitEnvironments:
     def _python(self, origin: CommitOrigin) -> Interpreter:
         if self._context.python is not None or origin.python is None:
             return self._context.interpreter
-        try:
+        with convert_errors(ToolchainError, to=JudgeError):
             return self._interpreter(origin.python)
-        except ToolchainError as error:
-            raise JudgeError(str(error)) from error
 
 
 def _variable_values(commit: Commit) -> dict[str, str]:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
 from halo_forge.answers.extract import Refusal
-from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.errors import JudgeError, ToolchainError, convert_errors
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, Normalise, TaskContext
@@ -107,11 +107,9 @@ class FunctionTask:
             if key not in self._checkouts:
                 origin = origin_of(project.tree)
                 folders = [] if origin is None else map(Path, origin.folders)
-                try:
+                with convert_errors(ToolchainError, to=JudgeError):
                     python = self._context.python or find_interpreter(str(environment_of([problem])))
                     self._checkouts[key] = Checkout(self._context, python, project.tree, function.roots, folders)
-                except ToolchainError as error:
-                    raise JudgeError(str(error)) from error
         return self._checkouts[key]
 
 

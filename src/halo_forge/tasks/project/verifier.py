@@ -19,7 +19,7 @@ from pathlib import Path, PurePosixPath
 from halo_forge._util.cache import cache_path, cached_directory
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal
-from halo_forge.errors import JudgeError, quote
+from halo_forge.errors import JudgeError, convert_errors, quote
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
 from halo_forge.tasks.dependencies import packages_of, store
@@ -182,10 +182,8 @@ class ProjectVerifier:
 
     def _cache_key(self, problem: Problem) -> str:
         """The cache key for the reference solution's result: everything that this result depends on."""
-        try:
+        with convert_errors(DependencyError, to=JudgeError):
             dependency_versions = store.versions(self.dependencies(problem))
-        except DependencyError as error:
-            raise JudgeError(str(error)) from error
         versions = {**self._versions.get(problem.language, {}), **dependency_versions}
         python = self._python
         machine = (__version__, JUDGE_REVISION, self._context.sandbox.tier, versions, python.version, python.packages)

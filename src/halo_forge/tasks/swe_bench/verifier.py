@@ -19,7 +19,7 @@ from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
-from halo_forge.errors import JudgeError, UserError, closest, pluralise, quote, stop_if_cancelled
+from halo_forge.errors import JudgeError, UserError, closest, convert_errors, pluralise, quote, stop_if_cancelled
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.dependencies.store import DependencyError
@@ -228,16 +228,13 @@ class InstanceVerifier:
         Raises:
             JudgeError: it can't be installed, its gold patch fails, or the empty patch passes.
         """
-        try:
-            with self._locked_with_cached_error(instance):
-                prepared = self._prepared(instance)
-                rechecked = self._checked_again
-                fresh = rechecked is not None and instance not in rechecked
-                cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
-                if rechecked is not None:
-                    rechecked.add(instance)
-        except UserError as error:
-            raise JudgeError(str(error)) from error
+        with convert_errors(UserError, to=JudgeError), self._locked_with_cached_error(instance):
+            prepared = self._prepared(instance)
+            rechecked = self._checked_again
+            fresh = rechecked is not None and instance not in rechecked
+            cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
+            if rechecked is not None:
+                rechecked.add(instance)
         check = _read_check(prepared.directory)
         if check["fault"] is not None:
             raise JudgeError(check["fault"])

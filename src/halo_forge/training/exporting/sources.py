@@ -16,7 +16,7 @@ from itertools import chain, islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
-from halo_forge.errors import ProblemFileError, ResultFileError, UserError, pluralise, quote, quote_path
+from halo_forge.errors import ProblemFileError, ResultFileError, UserError, convert_errors, pluralise, quote, quote_path
 from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_problems, long_context, mbxp, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
@@ -121,10 +121,8 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Lis
 def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
     path = quote_path(result.path)
     verifier = str(result.setting("verifier"))
-    try:
+    with convert_errors(ProblemFileError, to=ProblemFileError, prefix=f"the problems of {path}"):
         problem_set = adapt_to_verifier(in_language_of(verifier, load_problems(prompts, only=ids)), verifier, ignore)
-    except ProblemFileError as error:
-        raise ProblemFileError(f"the problems of {path}: {error}") from error
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash != problem.hash:

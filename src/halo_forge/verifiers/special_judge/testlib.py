@@ -11,7 +11,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import cached_directory
 from halo_forge._util.download import DownloadError, download
-from halo_forge.errors import ToolchainError, quote_path
+from halo_forge.errors import ToolchainError, convert_errors, quote_path
 
 NAME = "testlib.h"
 VARIABLE = "HALO_FORGE_TESTLIB"
@@ -34,10 +34,8 @@ def header() -> bytes:
 
 
 def _fetch(directory: Path) -> None:
-    try:
+    with convert_errors(DownloadError, to=_download_error):
         content = download(URL)
-    except DownloadError as error:
-        raise _download_error(str(error)) from error
     if hashlib.sha256(content).hexdigest() != SHA256:
         raise _download_error("the downloaded file has the wrong hash")
     (directory / NAME).write_bytes(content)
