@@ -11,7 +11,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import cached_directory
 from halo_forge._util.download import DownloadError, download
-from halo_forge.errors import ToolchainError, convert_errors, quote_path
+from halo_forge.errors import ToolchainError, convert_errors, os_errors, quote_path
 
 NAME = "testlib.h"
 VARIABLE = "HALO_FORGE_TESTLIB"
@@ -26,10 +26,8 @@ def header() -> bytes:
     """
     if env_value := os.environ.get(VARIABLE):
         path = Path(env_value).expanduser()
-        try:
+        with os_errors(ToolchainError, f"{VARIABLE} names {quote_path(env_value)}", f"name {NAME}"):
             return (path / NAME if path.is_dir() else path).read_bytes()
-        except OSError as error:
-            raise ToolchainError(f"{VARIABLE} names {quote_path(env_value)}: {error.strerror}; name {NAME}") from error
     return (cached_directory("testlib", SHA256, _fetch, _download_error) / NAME).read_bytes()
 
 
