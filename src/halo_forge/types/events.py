@@ -17,6 +17,8 @@ from halo_forge.types.plan import DryRun
 if TYPE_CHECKING:
     from halo_forge.results.schema import Result
 
+REDRAW_S = 0.2  # how often a `Counted` is repeated if its detail changes by itself
+
 
 @dataclass(frozen=True, slots=True)
 class Note:

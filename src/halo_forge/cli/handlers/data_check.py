@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge._util.periodic import periodically
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions
 from halo_forge.cli.terminal import err, note, out, stoppable
@@ -26,9 +24,7 @@ from halo_forge.runs.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
-from halo_forge.types.events import Counted
 
-REDRAW_S = 0.2
 _MAX_EXAMPLE_CHARS = 120
 _FINDING_TITLES = {
     AuditFinding.NOT_JUDGED: "could not be judged",
@@ -55,8 +51,8 @@ def check_set(options: CheckOptions) -> int:
         if options.fresh:
             judging.tasks.ignore_stored_checks()
         try:
-            with _progress(len(problems.problems), judging.tasks.activities) as show:
-                audits = audit_set(judging, files, show, cancel, with_mutants=options.mutants, fresh=options.fresh)
+            with Display(err()) as display:
+                audits = audit_set(judging, files, display, cancel, with_mutants=options.mutants, fresh=options.fresh)
         except Cancelled:
             note(f"stopped; {HOW_TO_RESUME}")
             raise
@@ -93,30 +89,6 @@ def _audit_files(options: CheckOptions, problems: ProblemSet) -> AuditFiles | No
         note("note: results/ cannot be written to, so nothing is kept; --output names another place")
         return None
     return AuditFiles.at(folder / name, reads)
-
-
-@contextmanager
-def _progress(total: int, activities: Callable[[], Sequence[str]]) -> Iterator[Callable[[int, int], None]]:
-    """Yield a callback for the counts of `audit_set`. They are shown with the builds and installations in progress."""
-    display = Display(err())
-    counts: tuple[int, int] | None = None
-
-    def show() -> None:
-        if counts is not None:
-            done, flawed_count = counts
-            display(Counted("audited", done, total, ", ".join([f"{flawed_count} with a finding", *activities()])))
-
-    def update(done: int, flawed_count: int) -> None:
-        nonlocal counts
-        is_first_call = counts is None  # then `done` counts the stored audits
-        counts = done, flawed_count
-        if is_first_call:
-            if done:
-                note(f"resuming: {done} of {total} problems are audited already; --fresh audits them again")
-            show()  # from the main thread, so that the view redirects other output
-
-    with display, periodically(REDRAW_S, show):
-        yield update
 
 
 def _show_failures(audit: ProblemAudit) -> None:

@@ -10,7 +10,7 @@ from functools import cache
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import PrepareOptions
-from halo_forge.cli.handlers.data_check import REDRAW_S, load_chosen
+from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import JudgeError, ToolchainError, pluralise, stop_if_cancelled
@@ -25,7 +25,7 @@ from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.swe_bench import cache as instance_cache
 from halo_forge.types import Problem
-from halo_forge.types.events import Counted, Done
+from halo_forge.types.events import REDRAW_S, Counted, Done
 
 
 def prepare_set(options: PrepareOptions) -> int:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import hashlib
 import json
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge._util.periodic import periodically
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.runs.judging import Judging
@@ -18,6 +19,7 @@ from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, free_backup_path, lines_with
 from halo_forge.types import Problem
+from halo_forge.types.events import REDRAW_S, Counted, Listener, Note
 from halo_forge.version import JUDGE_REVISION, __version__
 
 
@@ -67,7 +69,7 @@ class AuditFiles:
 def audit_set(
     judging: Judging,
     files: AuditFiles | None,
-    on_progress: Callable[[int, int], None],
+    listener: Listener,
     cancel: threading.Event,
     *,
     with_mutants: bool = False,
@@ -75,8 +77,7 @@ def audit_set(
 ) -> list[ProblemAudit]:
     """The audit of each problem, in the order of the set. With `fresh`, stored audits are not reused.
 
-    `on_progress` gets the numbers of audited and of flawed problems; the first call counts the stored audits. Raises
-    `Cancelled` if `cancel` is set. Finished audits are kept.
+    Raises `Cancelled` if `cancel` is set. Finished audits are kept.
     """
     problems = judging.problems.problems
     auditor = Auditor(judging.verifier, judging.context.limits, with_mutants=with_mutants)
@@ -99,7 +100,16 @@ def audit_set(
             if not fresh and audit.key == keys.get(name) and AuditFinding.NOT_JUDGED not in audit.findings
         }
         flawed_count = sum(bool(audit.findings) for audit in audits_by_id.values())
-        on_progress(len(audits_by_id), flawed_count)
+
+        def show_progress() -> None:
+            detail = ", ".join([f"{flawed_count} with a finding", *judging.tasks.activities()])
+            listener(Counted("audited", len(audits_by_id), len(problems), detail))
+
+        if audits_by_id:
+            done = f"{len(audits_by_id)} of {len(problems)} problems are audited already"
+            listener(Note(f"resuming: {done}; --fresh audits them again"))
+        show_progress()  # from the main thread, so that the view redirects other output
+        stack.enter_context(periodically(REDRAW_S, show_progress))
         pool = ThreadPoolExecutor(judging.workers)
         stack.callback(pool.shutdown, cancel_futures=True)
         pending = [problem for problem in problems if problem.id not in audits_by_id]
@@ -112,7 +122,6 @@ def audit_set(
             flawed_count += bool(audit.findings)
             if journal is not None:
                 journal.append(_encode(audit))
-            on_progress(len(audits_by_id), flawed_count)
         audits = [audits_by_id[problem.id] for problem in problems]
         if files is not None:
             # Keep the stored audits of problems outside the current selection, such as those beyond --limit.

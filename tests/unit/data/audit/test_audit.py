@@ -23,6 +23,7 @@ from halo_forge.problems import load_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Case, Language, Outcome, Problem, SampleForm, Submission, Verdict
+from halo_forge.types.events import Counted, Event
 
 DOUBLE = Problem(
     "double",
@@ -148,22 +149,18 @@ def test_a_reference_that_is_nearly_right_shows_it_too(printed: str, says: str |
 def test_an_audit_goes_on_and_repeats_only_what_changed(judging: Judging, tmp_path: Path) -> None:
     files = AuditFiles.at(tmp_path / "keep.txt")
 
-    def already(*problems: Problem, stop_at: int | None = None, **options: Any) -> int:
-        done: list[int] = []
-        cancel = threading.Event()
+    class CancelAfterOneAudit(threading.Event):
+        def is_set(self) -> bool:
+            return files.lines.stat().st_size > 0
 
-        def progress(count: int, _: int) -> None:
-            done.append(count)
-            if count == stop_at:
-                cancel.set()
-
-        audit_set(
-            replace(judging, problems=replace(judging.problems, problems=problems)), files, progress, cancel, **options
-        )
-        return done[0]
+    def already(*problems: Problem, cancel: threading.Event | None = None, **options: Any) -> int:
+        events: list[Event] = []
+        of_problems = replace(judging, problems=replace(judging.problems, problems=problems))
+        audit_set(of_problems, files, events.append, cancel or threading.Event(), **options)
+        return next(event.done for event in events if isinstance(event, Counted))
 
     with pytest.raises(Cancelled):
-        already(DOUBLE, SIGN, stop_at=1)
+        already(DOUBLE, SIGN, cancel=CancelAfterOneAudit())
     with files.lines.open("ab") as lines:
         lines.write(b'{"id": "si')  # as after a kill
     assert already(DOUBLE, SIGN) == 1
