@@ -1,14 +1,17 @@
-"""Downloads a file over HTTP, and unpacks an untrusted archive. The caller checks the content."""
+"""Downloads a file over HTTP, and unpacks an untrusted archive. Only `cached_download` checks the content."""
 
 from __future__ import annotations
 
+import hashlib
 import io
 import stat
 import tarfile
 import zlib
+from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from halo_forge._util.cache import cached_directory
 from halo_forge.errors import UserError, first_line
 from halo_forge.types.project import is_safe_relative_path
 
@@ -42,6 +45,19 @@ def download(url: str, *, only_https: bool = False) -> bytes:
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         raise DownloadError(f"{host} can't be reached ({first_line(error)})") from error
     return bytes(content)
+
+
+def cached_download(kind: str, url: str, sha256: str, on_error: Callable[[str], Exception], name: str = "") -> Path:
+    """The file at `url`, fetched once into a `cached_directory`. Raises `DownloadError`, also for a wrong hash."""
+    file_name = url.rpartition("/")[2]
+
+    def fetch(directory: Path) -> None:
+        content = download(url)
+        if hashlib.sha256(content).hexdigest() != sha256:
+            raise DownloadError("the downloaded file has the wrong hash")
+        (directory / file_name).write_bytes(content)
+
+    return cached_directory(kind, sha256, fetch, on_error, name) / file_name
 
 
 def unpack(archive: bytes, directory: Path) -> None:

@@ -9,13 +9,11 @@ told from a crash.
 
 from __future__ import annotations
 
-import hashlib
 import re
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge._util.cache import cached_directory
-from halo_forge._util.download import DownloadError, download
+from halo_forge._util.download import DownloadError, cached_download
 from halo_forge._util.files import Record, Source, open_file, read_records
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
@@ -26,7 +24,7 @@ from halo_forge.types import JSONObject, Language, Problem, SampleForm
 NAME = "mbcpp"
 TRAINING_SETS = {NAME: f"{NAME}:train", f"{NAME}:one-example": f"{NAME}:one-example-train"}
 _REPOSITORY, _COMMIT = "amazon-science/mxeval", "e09974f990eeaf0c0e8f2b5eaff4be66effb2c86"
-_FILE = Path("data/mbxp/mbcpp_release_v1.2.jsonl")
+_FILE = "data/mbxp/mbcpp_release_v1.2.jsonl"
 _SHA256 = "34a842515927e230eb2bd6e409a44c80a852b0afcbe1172786bd08cfef8b85b0"
 _TEST_IDS = range(11, 511)  # as in MBPP
 _MATHJS = "import * as math from 'mathjs'\n"  # in some TypeScript prompts; without the package, no answer compiles
@@ -99,9 +97,8 @@ def load(name: str, selection: Selection) -> ProblemSet:
     if name not in names:
         raise source.invalid(f"there is no such set; there are: {', '.join(names)}")
 
-    directory = cached_directory("sets", _SHA256, _fetch, source.invalid, NAME)
     records = []
-    with open_file(str(directory / _FILE.name), source) as stream:
+    with open_file(str(_fetch(source)), source) as stream:
         for record in read_records(stream, source):
             if "one-example" in name:
                 record.data["prompt"] = _LATER_EXAMPLES.sub(r"\1", record.data["prompt"])
@@ -111,13 +108,11 @@ def load(name: str, selection: Selection) -> ProblemSet:
     return replace(build_set(name.replace(":", "-"), _REPOSITORY, records, FORMAT, source, selection), revision=_COMMIT)
 
 
-def _fetch(directory: Path) -> None:
+def _fetch(source: Source) -> Path:
     """Fetch the one file, because the whole repository is many times as large."""
+    url = f"https://raw.githubusercontent.com/{_REPOSITORY}/{_COMMIT}/{_FILE}"
     try:
-        content = download(f"https://raw.githubusercontent.com/{_REPOSITORY}/{_COMMIT}/{_FILE.as_posix()}")
-        if hashlib.sha256(content).hexdigest() != _SHA256:
-            raise DownloadError(f"the file that was downloaded is not that of the commit {_COMMIT[:7]}")
+        return cached_download("sets", url, _SHA256, source.invalid, NAME)
     except DownloadError as error:
         advice = f"try again with a network, or name {_FILE} of a copy of github.com/{_REPOSITORY}"
         raise ProblemFileError(f"{NAME} can't be fetched: {error}; {advice}") from error
-    (directory / _FILE.name).write_bytes(content)

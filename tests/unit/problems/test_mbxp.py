@@ -30,8 +30,8 @@ FILE = "".join(json.dumps(ROW | {"task_id": f"MBCPP/{number}"}) + "\n" for numbe
 @pytest.fixture
 def published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(mbxp, "download", lambda url: FILE)
-    with pytest.raises(ProblemFileError, match="is not that of the commit"):
+    monkeypatch.setattr("halo_forge._util.download.download", lambda url: FILE)
+    with pytest.raises(ProblemFileError, match="has the wrong hash"):
         load_problems("mbcpp")
     monkeypatch.setattr(mbxp, "_SHA256", hashlib.sha256(FILE).hexdigest())
 

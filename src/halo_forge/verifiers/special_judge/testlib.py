@@ -5,12 +5,10 @@ Source: Mike Mirzayanov's testlib (MIT), version 0.9.45.
 
 from __future__ import annotations
 
-import hashlib
 import os
 from pathlib import Path
 
-from halo_forge._util.cache import cached_directory
-from halo_forge._util.download import DownloadError, download
+from halo_forge._util.download import DownloadError, cached_download
 from halo_forge.errors import ToolchainError, quote_path
 
 NAME = "testlib.h"
@@ -30,20 +28,8 @@ def header() -> bytes:
             return (path / NAME if path.is_dir() else path).read_bytes()
         except OSError as error:
             raise ToolchainError(f"{VARIABLE} names {quote_path(env_value)}: {error.strerror}; name {NAME}") from error
-    return (cached_directory("testlib", SHA256, _fetch, _download_error) / NAME).read_bytes()
-
-
-def _fetch(directory: Path) -> None:
     try:
-        content = download(URL)
+        return cached_download("testlib", URL, SHA256, DownloadError).read_bytes()
     except DownloadError as error:
-        raise _download_error(str(error)) from error
-    if hashlib.sha256(content).hexdigest() != SHA256:
-        raise _download_error("the downloaded file has the wrong hash")
-    (directory / NAME).write_bytes(content)
-
-
-def _download_error(reason: str) -> ToolchainError:
-    return ToolchainError(
-        f"a checker needs {NAME}, which could not be fetched ({reason}); set {VARIABLE} to a copy of {URL}"
-    )
+        advice = f"set {VARIABLE} to a copy of {URL}"
+        raise ToolchainError(f"a checker needs {NAME}, which could not be fetched ({error}); {advice}") from error
