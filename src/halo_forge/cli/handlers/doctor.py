@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import platform
 import re
-from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
 from functools import partial
-from itertools import chain
+from itertools import groupby
+from operator import attrgetter
 
 from rich.text import Text
 
@@ -52,12 +53,11 @@ class VerifierCheck:
 def list_verifiers(_: Options) -> None:
     """Print a line for each verifier and language, as soon as it has been tried."""
     widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))
-    with open_judge(JudgeConfig()) as local_judge, ThreadPoolExecutor(default_workers()) as pool:
+    with open_judge(JudgeConfig()) as local_judge:
         _print_row(widths, *(Text(title, "dim") for title in ("verifier", "language", "works", "tools")))
-        for checks in pool.map(partial(_check_verifier, context=local_judge.context), _concrete_verifiers()):
-            for check in checks:
-                tools = ", ".join(check.tools) if check.error is None else check.error
-                _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
+        for check in _check_verifiers(local_judge.context, order=lambda check: check.verifier):
+            tools = ", ".join(check.tools) if check.error is None else check.error
+            _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
         judges = sorted(DEFAULT_JUDGES.items())
         _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
         _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
@@ -77,25 +77,28 @@ def _yes_or_no(works: bool) -> Text:
     return Text("yes", "green") if works else Text("no", "yellow")
 
 
-def _concrete_verifiers() -> list[str]:
-    """Every verifier except `AUTO` and `CUSTOM`, which delegate to other verifiers or to the user's commands."""
-    return [name for name in verifier_names() if name not in (AUTO, CUSTOM)]
-
-
-def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
-    try:
-        verifier = open_verifier(name, context)
-    except ToolchainError as fault:  # only plug-ins fail here
-        return [VerifierCheck(name, language="", error=str(fault))]
-    checks = []
-    for language in sorted(verifier.languages):
+def _check_verifiers(context: JudgeContext, order: Callable[[VerifierCheck], str]) -> Iterator[VerifierCheck]:
+    """Try each verifier on each of its languages, in parallel. The results are yielded in `order`."""
+    checks: list[VerifierCheck] = []
+    for name in verifier_names():
+        if name in (AUTO, CUSTOM):  # they delegate to other verifiers or to the user's commands
+            continue
         try:
-            tools = verifier.prepare(frozenset({language}))
-        except ToolchainError as fault:
-            checks.append(VerifierCheck(name, language.value, error=str(fault).removesuffix(_ADVICE_SUFFIX)))
-        else:
-            checks.append(VerifierCheck(name, language.value, tuple(tools.values())))
-    return checks
+            checks += [VerifierCheck(name, language) for language in sorted(open_verifier(name, context).languages)]
+        except ToolchainError as fault:  # only plug-ins fail here
+            checks.append(VerifierCheck(name, language="", error=str(fault)))
+    with ThreadPoolExecutor(default_workers()) as pool:
+        yield from pool.map(partial(_run_check, context=context), sorted(checks, key=order))
+
+
+def _run_check(check: VerifierCheck, context: JudgeContext) -> VerifierCheck:
+    if check.error is not None:
+        return check
+    try:
+        tools = open_verifier(check.verifier, context).prepare(frozenset({Language(check.language)}))
+    except ToolchainError as fault:
+        return replace(check, error=str(fault).removesuffix(_ADVICE_SUFFIX))
+    return replace(check, tools=tuple(tools.values()))
 
 
 def run_doctor(options: DoctorOptions) -> int:
@@ -174,29 +177,13 @@ def _print_gaps(sandbox: FairSandbox) -> None:
 
 
 def _language_lines(context: JudgeContext) -> Iterator[DoctorLine]:
-    """Yield a line for each language as soon as all of its verifiers have been tried."""
-    pending_languages = {name: _languages_of(name, context) for name in _concrete_verifiers()}
-    checks: dict[str, list[VerifierCheck]] = {name: [] for name in pending_languages}
-    with ThreadPoolExecutor(default_workers()) as pool:
-        futures = {pool.submit(_check_verifier, name, context): name for name in pending_languages}
-        for future in as_completed(futures):
-            name = futures[future]
-            checks[name] = future.result()
-            # A language is finished when no pending verifier supports it.
-            finished_languages = pending_languages.pop(name).difference(*pending_languages.values())
-            for language in sorted(finished_languages & DEFAULT_JUDGES.keys()):
-                language_checks = [check for check in chain(*checks.values()) if check.language == language]
-                yield _language_line(language, language_checks, DEFAULT_JUDGES[language])
-            for check in checks[name]:
-                if not check.language:  # a plug-in that can't be opened
-                    yield DoctorLine(name, "", works=False, fix=check.error)
-
-
-def _languages_of(verifier: str, context: JudgeContext) -> frozenset[Language]:
-    try:
-        return frozenset(open_verifier(verifier, context).languages)
-    except ToolchainError:  # `_check_verifier` reports it
-        return frozenset()
+    """Yield a line for each language, once all of its verifiers have been tried."""
+    by_language = attrgetter("language")
+    for language, checks in groupby(_check_verifiers(context, order=by_language), by_language):
+        if language in DEFAULT_JUDGES:
+            yield _language_line(language, list(checks), DEFAULT_JUDGES[language])
+        elif not language:  # plug-ins that can't be opened
+            yield from (DoctorLine(check.verifier, "", works=False, fix=check.error) for check in checks)
 
 
 def _language_line(language: str, checks: Sequence[VerifierCheck], default: str) -> DoctorLine:
