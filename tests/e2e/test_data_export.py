@@ -273,7 +273,7 @@ def test_a_ground_truth_keeps_what_only_data_sets_have_and_refuses_what_it_would
 
 def test_a_project_is_exported_with_its_files_and_the_warning_of_training(halo: CommandLine) -> None:
     done = halo("data", "export", str(PROJECT), "--format", "verl", "--limit", "1", "-o", "verl.jsonl")
-    assert "problems are exported although their tests run in the answer's process" in done.err
+    assert "1 of 1 problem is exported although the tests run in the answer's process" in done.err
     (row,) = halo.lines("verl.jsonl")
     solution = load_problems(str(PROJECT)).problems[0].solution
     assert solution is not None

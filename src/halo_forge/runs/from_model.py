@@ -14,7 +14,7 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from halo_forge.errors import EngineUnfit, ModelError, UserError
+from halo_forge.errors import EngineUnfit, ModelError, UserError, pluralise
 from halo_forge.models import fim, gguf
 from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import (
@@ -146,7 +146,8 @@ class FromModel:
                 f"{not_greedy.sampling.temperature:g} of its own; leave --greedy out, or take it out of the file"
             )
         if custom and not callable(self._spec.model):  # a function does its own sampling
-            self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
+            total = pluralise(len(problems), "problem has its", "problems have their")
+            self._listener(Note(f"note: {len(custom)} of {total} own sampling settings"))
 
     def check(self) -> JSONObject:
         """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.

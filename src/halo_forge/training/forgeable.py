@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, pluralise
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers.python.processes import runs_in_process
@@ -17,7 +17,7 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     messages, such as ``train on`` and ``trained on``.
     """
     kept = tuple(problem for problem in problems if not _is_needlessly_in_process(problem))
-    why = "their tests run in the answer's process, where a model can learn to forge a pass"
+    why = "the tests run in the answer's process, where a model can learn to forge a pass"
     advice = "--allow-in-process takes them"
     if not kept:
         raise UserError(f"no problem is left to {use}: {why}; {advice}")
@@ -25,7 +25,8 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
         listener(Note(f"note: {removed_count} of {len(problems)} problems are not {used}: {why}; {advice}"))
     if in_process := sum(problem.shares_process for problem in kept):
         hint = "--allow-in-process hides this warning"
-        listener(Note(f"warning: {in_process} of {len(kept)} problems are {used} although {why}; {hint}"))
+        what = f"{in_process} of {pluralise(len(kept), 'problem is', 'problems are')}"
+        listener(Note(f"warning: {what} {used} although {why}; {hint}"))
     return kept
 
 
@@ -34,7 +35,7 @@ def warn_of_passes_in_process(problems: Sequence[Problem], listener: Listener) -
     if count := sum(problem.in_process is None and runs_in_process(problem) for problem in problems):
         why = "need the answer's process, where a pass can be forged"
         hint = "--allow-in-process hides this"
-        listener(Note(f"warning: the tests of {count} of {len(problems)} problems {why}; {hint}"))
+        listener(Note(f"warning: the tests of {count} of {pluralise(len(problems), 'problem')} {why}; {hint}"))
 
 
 def _is_needlessly_in_process(problem: Problem) -> bool:

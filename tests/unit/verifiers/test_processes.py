@@ -107,6 +107,8 @@ def test_a_run_for_training_takes_no_forged_pass(kind: type[RunSpec], outcome: s
 
 def test_an_export_of_samples_warns_of_passes_in_one_process() -> None:
     notes: list[Any] = []
+    warn_of_passes_in_process([problem(NOT_PLAIN[0])], notes.append)
+    assert "the tests of 1 of 1 problem need" in str(notes.pop())
     warn_of_passes_in_process([problem(PLAIN[0]), problem(NOT_PLAIN[0])], notes.append)
     assert ["1 of 2 problems" in str(note) for note in notes] == [True]
 

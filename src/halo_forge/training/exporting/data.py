@@ -66,7 +66,7 @@ def _rows_of_results(
         allowed_hashes = {problem.hash for problem in without_forgeable(problems, listener, "export", "exported")}
         warn_of_passes_in_process(problems, listener)
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
-        what = f"{untested} of {len(problems)} problems have no tests"
+        what = f"{untested} of {pluralise(len(problems), 'problem has', 'problems have')} no tests"
         listener(Note(f"warning: {what}, so any answer that compiles passes"))
     for result in (source.result for source in sources):
         if result.feedback is Feedback.FULL and result.later_tries and spec.format != "pairs":
