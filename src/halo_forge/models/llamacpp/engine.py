@@ -40,6 +40,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.closing import on_failure
 from halo_forge._util.verbose import show_once
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused, convert_errors
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
@@ -179,8 +180,7 @@ class LlamaCppEngine:
 
     def _load(self, cancel: threading.Event) -> RunningModel:
         model = self._build.load(self._plan, cancel)
-        with ExitStack() as on_failure:
-            on_failure.callback(model.close)
+        with on_failure(model.close):
             prompting.check_thinking_options(self.settings, model.render, self.info.name)
             self._check_model(model)
             self._mark_tokens = _mark_tokens(model)
@@ -192,7 +192,6 @@ class LlamaCppEngine:
             has_think_budget = self.settings.think_budget is not None
             if self._build.is_pinned and has_think_budget and thinking.THINK.end in self._template:
                 self._parser_keeps_think_tag = _parser_sees_opening(model, self._prompts.variables)
-            on_failure.pop_all()
         return model
 
     def _check_model(self, model: RunningModel) -> None:

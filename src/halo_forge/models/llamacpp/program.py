@@ -23,13 +23,14 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import httpx
 
 from halo_forge._util.child import Child
+from halo_forge._util.closing import on_failure
 from halo_forge._util.hangs import HangWatch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
 from halo_forge.models.base import limit_openmp_spinning
@@ -211,14 +212,13 @@ def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.
     if plan.gpus and not is_old_build:  # see `_QUIET_BUILD`
         command += ["--verbosity", "4"]
     for _ in range(_PORT_ATTEMPTS):
-        with ExitStack() as on_failure:
-            model = _StartedModel(command, saves_slots="--slot-save-path" in help_text)
-            on_failure.callback(model.close)
+        model = _StartedModel(command, saves_slots="--slot-save-path" in help_text)
+        with on_failure(model.close):
             if model.wait_until_loaded(cancel):
                 model.placement = placement(plan.gpus, *model.offloaded_layers())
-                on_failure.pop_all()
                 return model
             reason = model.exit_reason()
+        model.close()
         if "bind" not in reason:  # only a port that was taken is worth another attempt
             break
     raise ModelError(f"{program} cannot load {plan.path} ({reason}); to try another build, add --engine llamacpp")
