@@ -212,9 +212,8 @@ def _base_name(adapter: Path) -> str:
     """The absolute path or the hub id of an adapter's base."""
     file = adapter / ADAPTER_FILE
     try:
-        config = json.loads(file.read_bytes())
-    except OSError as error:
-        raise ModelError(f"{file}: {error.strerror}") from error
+        with os_errors(ModelError, str(file)):
+            config = json.loads(file.read_bytes())
     except ValueError as error:
         raise ModelError(f"{file}: {error}; it has to be the file that PEFT wrote") from error
     base = config.get(_BASE_MODEL_KEY) if isinstance(config, dict) else None

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
 from halo_forge._util.cache import file_sha256
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, os_errors
 
 if TYPE_CHECKING:
     import numpy as np
@@ -167,11 +167,9 @@ def _unreadable_error(path: Path, why: object) -> ModelError:
 
 def _read_part(path: Path) -> _FileHeader:
     try:
-        with path.open("rb") as file:
+        with os_errors(ModelError, str(path)), path.open("rb") as file:
             parser = _Parser(file)
             part = parser.header(path)
-    except OSError as error:
-        raise ModelError(f"{path}: {error.strerror}") from error
     except EOFError:
         raise ModelError(f"{path} is cut off: it ends within its header; {_COPY_AGAIN}") from None
     except (ValueError, TypeError, RecursionError) as error:

@@ -19,7 +19,7 @@ from importlib import metadata
 from pathlib import Path
 
 from halo_forge._util.cache import cache_root, file_sha256
-from halo_forge.errors import ToolchainError, os_errors, quote_path
+from halo_forge.errors import ToolchainError, convert_errors, os_errors, quote_path
 from halo_forge.solvers.program.definition import Program
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE
@@ -117,10 +117,8 @@ def _inspect_executable(path: Path, program: Program) -> _Executable:
     if not _PYTHON.fullmatch(Path(runtime).name):
         real = Path(runtime).resolve()
         return _Executable(file, (str(real), *arguments, str(file)), (*_mounts_for(real), *mounted))
-    try:
+    with convert_errors(ToolchainError, to=ToolchainError, prefix=program.option):
         python = find_interpreter(runtime, f"the Python of {quote_path(str(path))}")
-    except ToolchainError as error:
-        raise ToolchainError(f"{program.option}: {error}") from None
     extra_mounts = (mount for mount in mounted if not any(map(mount.is_relative_to, python.read_only)))
     # -E and -s make it ignore the task's PYTHONPATH and user site, which are meant for the model's commands.
     argv = (str(python.executable), "-E", "-s", str(file))
