@@ -22,6 +22,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from http import HTTPStatus
 
 from halo_forge._util.http_head import LimitedHandler
@@ -86,7 +87,7 @@ class Bridge:
         self._lock = threading.Lock()
         self._connections: set[socket.socket] = set()
         self._requests: list[_PendingRequest] = []
-        self._has_warned = False
+        self._warn_once = cache(_log.warning)
         self._acceptor = _start_thread(self._accept)
 
     def close(self) -> None:
@@ -132,7 +133,7 @@ class Bridge:
         with self._lock:
             for request in self._requests:
                 if request.digest == digest and self._has_left(request.client):
-                    self._warn_of_repetition()
+                    self._warn_once("the agent program has repeated a request that it had given up; raise its timeout")
                     request.client = client
                     claim.release()
                     return request
@@ -152,11 +153,6 @@ class Bridge:
         if isinstance(outcome, RequestError):
             self.on_fault(outcome)
         request.outcome.set_result(outcome)
-
-    def _warn_of_repetition(self) -> None:
-        if not self._has_warned:
-            self._has_warned = True
-            _log.warning("the agent program has repeated a request that it had given up; raise its timeout")
 
     def delivered(self, request: _PendingRequest, client: socket.socket) -> None:
         """Forget a request, unless its client has left and may repeat it."""
