@@ -23,7 +23,6 @@ from halo_forge.models.messages import Message, Prompt
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.types import JSONObject, PromptStyle
 
-_CONTEXT_TOKENS = 256  # hardly anything is generated
 _EXCERPT_CHARS = 40  # how much of each prompt a difference quotes
 _FORCING_BIAS = 1000.0  # a logit bias that leaves no other choice
 
@@ -61,7 +60,7 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
     """Compare a file's tokenizer, chat template and end tokens with those of `model`."""
     header = read_header(gguf)
     prompts = GgufPrompts(gguf, header, LlamaOptions(), model.settings)
-    with closing(LoadedModel(ServerPlan(gguf, _CONTEXT_TOKENS))) as server:
+    with closing(LoadedModel(ServerPlan(gguf))) as server:
         differences = []
         if [token for token, _ in server.tokenize(PROBE)] != model.encode_answer(PROBE):
             differences.append("tokenizer: the file splits a text into other tokens than the model")

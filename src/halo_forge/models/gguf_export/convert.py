@@ -22,7 +22,6 @@ from halo_forge.models.llamacpp.library import LoadedModel
 from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
 from halo_forge.store import files
 
-_TEST_CONTEXT = 256  # context length in tokens, for checking that a file loads
 _ALWAYS_MTP = ("qwen3_next", "qwen3_5")  # for these, the converter always expects multi-token prediction (MTP) layers
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
 
@@ -114,7 +113,7 @@ def _mtp_options(directory: Path, config: Any) -> list[str]:
 
 def _check_loads(file: Path, model: Path) -> None:
     try:
-        LoadedModel(ServerPlan(file, _TEST_CONTEXT)).close()
+        LoadedModel(ServerPlan(file)).close()
     except ModelError as error:
         reason = str(error).replace(str(file), f"the file that {CONVERTER} made of {model}")
         raise ModelError(f"{reason}; if that converter is of another version, {clone_advice()}") from error

@@ -159,7 +159,7 @@ class ServerPlan:
     """How to start a server for the GGUF file `path`."""
 
     path: Path
-    context: int  # the tokens of each slot
+    context: int = 256  # the tokens of each slot; the default is enough to tokenize and to test a file
     slots: int = 1
     options: LlamaOptions = field(default_factory=LlamaOptions)
     gpus: tuple[Gpu, ...] = ()  # those that it will use; see `used_gpus`

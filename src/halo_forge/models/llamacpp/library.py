@@ -37,7 +37,6 @@ from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS, slot_bytes
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
-_TOKENIZER_CONTEXT = 256  # context of a server that only tokenizes
 _ERRORS_ONLY = 1  # llama.cpp's verbosity
 # The thinking budget only counts after an opening tag, and a completion request cannot say that its prompt has one. So
 # llama.cpp is told that every answer starts with this dummy text, which the model never sees. A request whose prompt
@@ -200,7 +199,7 @@ def _load(plan: ServerPlan, cancel: threading.Event) -> LoadedModel:
 
 def tokenize(path: Path, text: str) -> list[int]:
     """The tokens of `text` from llama.cpp's tokenizer for a GGUF file. Special tokens are parsed, but none is added."""
-    with closing(LoadedModel(ServerPlan(path, _TOKENIZER_CONTEXT))) as model:
+    with closing(LoadedModel(ServerPlan(path))) as model:
         return [token for token, _ in model.tokenize(text)]
 
 
