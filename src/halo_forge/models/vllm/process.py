@@ -15,7 +15,6 @@ the last message after an error. A sample that is asked for with ``"watch": true
 from __future__ import annotations
 
 import ast
-import difflib
 import json
 import os
 import queue
@@ -32,7 +31,7 @@ from typing import Any
 
 from halo_forge._util.child import Child, python_module
 from halo_forge._util.hangs import HangWatch
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, did_you_mean
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
 
@@ -197,8 +196,7 @@ def _parse_option(name: str, text: str, types: Mapping[str, str]) -> Any:
     if name in _RESERVED_OPTIONS:
         raise ModelError(f"--engine-option {name} is set by halo-forge; {_RESERVED_OPTIONS[name]}")
     if name not in types:
-        similar = difflib.get_close_matches(name, types, n=1)
-        hint = f"; did you mean '{similar[0]}'?" if similar else "; see `vllm serve --help`"
+        hint = did_you_mean(name, types) or "; see `vllm serve --help`"
         raise ModelError(f"--engine-option {name}: vLLM has no such option{hint}")
     type_names = {type_name.strip() for type_name in types[name].split("|")}
     value = text if type_names == {"str"} else _parse_literal(text)
