@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from e2e.warm import warm
+from e2e.warm_torch import torch_server
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
 HANG_S = 400.0  # a command that takes longer hangs; the slowest needs a minute of CPU time, and the machine may be busy
@@ -38,17 +39,20 @@ class Answer:
 
 @dataclass(frozen=True)
 class CommandLine:
-    """Runs halo-forge in `directory`."""
+    """Runs halo-forge in `directory`. With `warm_torch`, the value of that fixture, a call does not import torch."""
 
     directory: Path
+    warm_torch: Mapping[str, str] | None = None
 
     def __call__(self, *words: str, env: Mapping[str, str] | None = None, timeout: float = HANG_S) -> Answer:
         """Run a command to its end, in a new process if it has an `env` of its own, and else in a fork (`e2e.warm`)."""
+        command = [str(HALO_FORGE), *words]
         if env is None:
-            command = [str(HALO_FORGE), *words]
-            return Answer(*warm().run(command, self.directory, self.environment(None), timeout))
+            if self.warm_torch is None:
+                return Answer(*warm().run(command, self.directory, self.environment(None), timeout))
+            command, env = [sys.executable, "-P", "-m", "halo_forge", *words], self.warm_torch
         done = subprocess.run(
-            [HALO_FORGE, *words], cwd=self.directory, env=self.environment(env), capture_output=True, text=True,
+            command, cwd=self.directory, env=self.environment(env), capture_output=True, text=True,
             timeout=timeout, check=False,
         )  # fmt: skip
         return Answer(done.returncode, done.stdout, done.stderr)
@@ -92,3 +96,16 @@ class CommandLine:
 def halo(tmp_path: Path) -> CommandLine:
     """The command line in an empty directory."""
     return CommandLine(tmp_path)
+
+
+@pytest.fixture(scope="session")
+def warm_torch() -> Iterator[Mapping[str, str] | None]:
+    """For the `CommandLine` of tests that train; see `e2e.warm_torch`."""
+    pytest.importorskip("trl")
+    import torch
+
+    if torch.cuda.is_available():  # a fork can't use the GPU
+        yield None
+        return
+    with torch_server() as variables:
+        yield variables

@@ -36,7 +36,8 @@ CALM = (*FULL, *QUICK, "--control", "sham", "--limit", "3", "--keep-merged", "ch
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> CommandLine:
     """The same for all tests, each of which has its own `--output`."""
-    return begun(tmp_path_factory.mktemp("shared"), request)
+    halo = begun(tmp_path_factory.mktemp("shared"), request)
+    return CommandLine(halo.directory, request.getfixturevalue("warm_torch"))
 
 
 @pytest.fixture(scope="module")
@@ -394,6 +395,8 @@ def test_from_python_it_resumes_the_commands_run(
 ) -> None:
     halo, _ = calm
     monkeypatch.chdir(halo.directory)
+    for name, value in (halo.warm_torch or {}).items():
+        monkeypatch.setenv(name, value)
     settings = {
         name.removeprefix("--").replace("-", "_"): value for name, value in zip(CALM[6::2], CALM[7::2], strict=True)
     }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,11 @@ FULL = (
     "--max-steps", "3", "--max-tokens", "8", "--cycles", "1", "--train-samples", "1", "--dev-share", "0",
     "--batch-size", "1", "--learning-rate", "1e-5", "--no-hardware-metrics", "--output", "out",
 )  # fmt: skip
+
+
+@pytest.fixture
+def halo(tmp_path: Path, warm_torch: Mapping[str, str] | None) -> CommandLine:
+    return CommandLine(tmp_path, warm_torch)
 
 
 @pytest.fixture

@@ -26,7 +26,8 @@ DATA = [{"prompt": f"x{n} = ", "completion": f"{n % 10}\n"} for n in range(200)]
 
 @pytest.fixture
 def talker(tmp_path: Path, request: pytest.FixtureRequest) -> CommandLine:
-    return begun(tmp_path, request)
+    begun(tmp_path, request)
+    return CommandLine(tmp_path, request.getfixturevalue("warm_torch"))
 
 
 @pytest.fixture

@@ -1,0 +1,108 @@
+"""Runs a command, its sampling phases and its trainings in forks of a process that has imported torch and TRL.
+
+With a tiny model, these imports take nine tenths of each process's time, and a run of RAFT has a dozen processes.
+halo-forge starts them as usual, and `warm_torch_site` hands each one over, with its arguments, directory, environment
+and descriptors. Signals are not passed on, so a test that sends one needs `CommandLine.start`.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import gc
+import importlib
+import json
+import os
+import runpy
+import select
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+_SITE = Path(__file__).with_name("warm_torch_site")
+_MODULES = (
+    "halo_forge.cli.app",
+    "halo_forge.cli.handlers.training",
+    "halo_forge.models.transformers.engine",
+    "halo_forge.runs.execute",
+    "halo_forge.training.raft.execute",
+    "scipy.stats",
+    "transformers.models.llama.modeling_llama",
+)
+_LONGEST = 1_000_000  # of a request
+_MAX_DESCRIPTORS = 64
+
+
+@contextmanager
+def torch_server() -> Iterator[dict[str, str]]:
+    """Start such a process, and yield the environment variables with which ``python -P -m halo_forge`` uses it."""
+    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
+        listener.bind(f"{folder}/socket")
+        listener.listen()
+        command = [sys.executable, "-P", __file__, str(listener.fileno())]
+        with subprocess.Popen(command, pass_fds=[listener.fileno()], stdin=subprocess.PIPE):
+            listener.close()  # if the server fails, nobody waits for it
+            paths = os.pathsep.join(filter(None, [str(_SITE), os.environ.get("PYTHONPATH")]))
+            yield {"PYTHONPATH": paths, "WARM_TORCH_SOCKET": f"{folder}/socket"}
+
+
+def _serve(listener: socket.socket) -> None:
+    """Fork for every connection, until standard input is closed."""
+    runpy.run_module("halo_forge.training.trainer")  # only its imports; first, because it sets variables for them
+    for name in _MODULES:
+        importlib.import_module(name)
+    gc.freeze()
+
+    while sys.stdin not in select.select([listener, sys.stdin], [], [])[0]:
+        connection, _ = listener.accept()
+        if os.fork() == 0:
+            listener.close()
+            _supervise(connection)
+        connection.close()
+        with suppress(ChildProcessError):
+            while os.waitpid(-1, os.WNOHANG)[0]:
+                pass
+
+
+def _supervise(connection: socket.socket) -> None:
+    """Run one request in a fork, and reply with its exit status. The fork is killed if the requester ends first."""
+    request, received, _, _ = socket.recv_fds(connection, _LONGEST, _MAX_DESCRIPTORS)
+    pid = os.fork()
+    if pid == 0:
+        connection.close()
+        _become(*json.loads(request), received=received)
+
+    if connection in select.select([connection, os.pidfd_open(pid)], [], [])[0]:
+        os.kill(pid, signal.SIGKILL)
+    _, status = os.waitpid(pid, 0)
+    with suppress(OSError):
+        connection.send(str(os.waitstatus_to_exitcode(status)).encode())
+    os._exit(0)
+
+
+def _become(
+    command: list[str], directory: str, environment: dict[str, str], numbers: list[int], *, received: list[int]
+) -> None:
+    # The numbers of the received descriptors overlap with those that they are to get.
+    copies = [fcntl.fcntl(descriptor, fcntl.F_DUPFD, max(numbers) + 1) for descriptor in received]
+    for descriptor in received:
+        os.close(descriptor)
+    for copy, number in zip(copies, numbers, strict=True):
+        os.dup2(copy, number)
+        os.close(copy)
+
+    os.environ.clear()
+    os.environ.update(environment)
+    os.chdir(directory)
+    sys.argv[:] = command
+    sys.modules.pop("halo_forge.runs.child", None)  # runpy warns about a module that is imported already
+    runpy.run_module(command[0], run_name="__main__", alter_sys=True)
+    sys.exit(0)
+
+
+if __name__ == "__main__":
+    _serve(socket.socket(fileno=int(sys.argv[1])))
