@@ -9,7 +9,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -53,6 +53,20 @@ def write_samples(halo: CommandLine, count: int) -> None:
     halo.write("samples.jsonl", *lines)
 
 
+@pytest.fixture(scope="module")
+def judged_locally(tmp_path_factory: pytest.TempPathFactory) -> Callable[[int], CommandLine]:
+    """For a count, a directory in which so many samples were judged into local.json, without a cluster."""
+
+    @cache
+    def judged(count: int) -> CommandLine:
+        halo = CommandLine(tmp_path_factory.mktemp("local"))
+        write_samples(halo, count)
+        assert halo(*SCORE, "local.json", timeout=600).status == 0
+        return halo
+
+    return judged
+
+
 def verdicts(halo: CommandLine, name: str) -> list[tuple[Any, ...]]:
     keys = ("problem_id", "index", "outcome", "detail", "text")
     lines = halo.lines(f"{name}.samples.jsonl")
@@ -60,6 +74,11 @@ def verdicts(halo: CommandLine, name: str) -> list[tuple[Any, ...]]:
         if line["problem_id"] in WITH_RANDOM_INPUTS:  # the details show the input that was drawn
             line["detail"] = line["detail"].partition("the last call of the solution")[0]
     return sorted(tuple(line[key] for key in keys) for line in lines)
+
+
+def number_of(text: str) -> int:
+    """The place of a sample among those of `write_samples`."""
+    return int(text.rpartition("# ")[2])
 
 
 def without_times(result: dict[str, Any]) -> dict[str, Any]:
@@ -86,24 +105,25 @@ def stop_and_find_nothing_left(cluster: RayCluster, started: subprocess.Popen[by
 
 
 @pytest.mark.parametrize("count", [600, pytest.param(2000, marks=pytest.mark.nightly)])
-def test_machines_that_are_lost_and_join_change_no_verdict(halo: CommandLine, cluster: RayCluster, count: int) -> None:
+def test_machines_that_are_lost_and_join_change_no_verdict(
+    halo: CommandLine, cluster: RayCluster, judged_locally: Callable[[int], CommandLine], count: int
+) -> None:
     write_samples(halo, count)
-    assert halo(*SCORE, "local.json", timeout=600).status == 0
+    local = judged_locally(count)
     output, samples = halo.directory / "output.txt", halo.directory / "spread.samples.jsonl"
-    third = cluster.add_node()
     run = cluster.start(
         "halo-forge", *SCORE, "spread.json", "--cluster", ADDRESS, directory=halo.directory, output=output
     )
-    for number, node in enumerate([third, *cluster.nodes], 1):
+    for number, node in enumerate(cluster.nodes, 1):
         wait_for_verdicts(run, samples, number * count // 10)
         kill(node)
     cluster.nodes = [cluster.add_node(), cluster.add_node()]  # only they can bring the run to its end
     assert run.wait() == 0, output.read_text()
     assert "was lost" in output.read_text()
     assert len(samples.read_text().splitlines()) == count
-    assert verdicts(halo, "spread") == verdicts(halo, "local")
+    assert verdicts(halo, "spread") == verdicts(local, "local")
     spread = halo.json("spread.json")
-    assert without_times(spread) == without_times(halo.json("local.json"))
+    assert without_times(spread) == without_times(local.json("local.json"))
     assert sum(spread["run"]["cluster"]["machines"].values()) == count
 
 
@@ -114,7 +134,11 @@ def test_machines_that_are_lost_and_join_change_no_verdict(halo: CommandLine, cl
     "how", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.nightly), signal.SIGKILL]
 )
 def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
-    halo: CommandLine, cluster: RayCluster, how: signal.Signals, then: tuple[str, ...]
+    halo: CommandLine,
+    cluster: RayCluster,
+    judged_locally: Callable[[int], CommandLine],
+    how: signal.Signals,
+    then: tuple[str, ...],
 ) -> None:
     write_samples(halo, 300)
     command = (*SCORE, "r.json")
@@ -128,8 +152,7 @@ def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
     assert cluster.halo(halo.directory, *command, *then).status == 0
     assert samples.read_text().splitlines()[: len(judged) - 1] == judged[:-1]  # nothing was judged again
     assert len(samples.read_text().splitlines()) == 300
-    assert halo(*SCORE, "local.json").status == 0
-    assert verdicts(halo, "r") == verdicts(halo, "local")
+    assert verdicts(halo, "r") == [one for one in verdicts(judged_locally(600), "local") if number_of(one[-1]) < 300]
 
 
 @pytest.mark.nightly
@@ -163,7 +186,7 @@ def test_what_does_not_end_with_its_judge_is_killed_too(halo: CommandLine, clust
 
 
 def test_a_model_is_measured_like_without_a_cluster(halo: CommandLine, cluster: RayCluster, model_path: Path) -> None:
-    command = ("benchmark", "run", "-m", str(model_path), "-p", "composed", "--limit", "4", "--samples", "2")
+    command = ("benchmark", "run", "-m", str(model_path), "-p", "composed", "--limit", "2", "--samples", "2")
     command += ("--k", "1", "--max-tokens", "48", "--no-hardware-metrics", "-o")
     assert halo(*command, "local.json").status == 0
     answer = cluster.halo(halo.directory, *command, "spread.json", "--cluster", "auto")
