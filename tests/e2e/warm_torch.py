@@ -1,6 +1,6 @@
 """Runs a command, its sampling phases and its trainings in forks of a process that has imported torch and TRL.
 
-With a tiny model, these imports take nine tenths of each process's time, and a run of RAFT has a dozen processes.
+With a tiny model, these imports take most of each process's time, and a run of RAFT has a dozen processes.
 halo-forge starts them as usual, and `warm_torch_site` hands each one over, with its arguments, directory, environment
 and descriptors. Signals are not passed on, so a test that sends one needs `CommandLine.start`.
 """
