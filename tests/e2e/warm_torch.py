@@ -7,6 +7,7 @@ and descriptors. Signals are not passed on, so a test that sends one needs `Comm
 
 from __future__ import annotations
 
+import atexit
 import fcntl
 import gc
 import importlib
@@ -36,6 +37,8 @@ _MODULES = (
 _LONGEST = 1_000_000  # of a request
 _MAX_DESCRIPTORS = 64
 
+_statuses = [1]  # the last one is this process's exit status; 1 is that of an uncaught exception
+
 
 @contextmanager
 def torch_server() -> Iterator[dict[str, str]]:
@@ -52,6 +55,7 @@ def torch_server() -> Iterator[dict[str, str]]:
 
 def _serve(listener: socket.socket) -> None:
     """Fork for every connection, until standard input is closed."""
+    atexit.register(_exit_at_once)  # the first to be registered runs last
     runpy.run_module("halo_forge.training.trainer")  # only its imports; first, because it sets variables for them
     for name in _MODULES:
         importlib.import_module(name)
@@ -100,8 +104,19 @@ def _become(
     os.chdir(directory)
     sys.argv[:] = command
     sys.modules.pop("halo_forge.runs.child", None)  # runpy warns about a module that is imported already
-    runpy.run_module(command[0], run_name="__main__", alter_sys=True)
-    sys.exit(0)
+    try:
+        runpy.run_module(command[0], run_name="__main__", alter_sys=True)
+        sys.exit(0)
+    except SystemExit as end:
+        _statuses.append(int(end.code or 0))
+        raise
+
+
+def _exit_at_once() -> None:
+    """Skip the interpreter's clean-up, after which Triton would list its frozen objects as leaks on standard error."""
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(_statuses[-1])
 
 
 if __name__ == "__main__":
