@@ -1,11 +1,13 @@
-"""Releases resources: at the end of a ``with`` block, or only if the block fails."""
+"""Releases resources: at the end of a ``with`` block, only if the block fails, or when the process exits."""
 
 from __future__ import annotations
 
+import gc
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Self
+from typing import NoReturn, Self
 
 
 class Closeable(ABC):
@@ -29,3 +31,10 @@ def on_failure(clean_up: Callable[[], object]) -> Iterator[None]:
     except BaseException:
         clean_up()
         raise
+
+
+def exit_quickly(status: int) -> NoReturn:
+    """Exit without searching all objects for garbage, which takes up to a fifth of a short command's CPU time."""
+    if "torch" not in sys.modules:  # its Triton would print every object that is left as a leak
+        gc.freeze()
+    sys.exit(status)

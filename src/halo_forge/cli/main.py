@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import atexit
 import codecs
-import gc
 import io
 import os
 import sys
@@ -26,12 +24,12 @@ def main() -> None:
     """Run the command line and end the process with its exit status."""
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, _exit_immediately)
-    atexit.register(gc.freeze)  # collecting garbage at the exit takes a fifth of a short command
     _open_standard_streams()
+    from halo_forge._util.closing import exit_quickly
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 
     _tolerate_unencodable_output()
-    sys.exit(run())
+    exit_quickly(run())
 
 
 def _exit_immediately(_number: int, _frame: object) -> None:

@@ -7,7 +7,6 @@ handlers and holds the model's memory. Messages are pickled, because both sides 
 from __future__ import annotations
 
 import contextlib
-import gc
 import logging
 import queue
 import signal
@@ -19,6 +18,7 @@ from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any
 
+from halo_forge._util.closing import exit_quickly
 from halo_forge._util.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
@@ -182,4 +182,4 @@ def _serve(descriptor: int, task: str) -> None:
 
 if __name__ == "__main__":
     _serve(int(sys.argv[1]), sys.argv[2])
-    gc.freeze()  # the caller waits for the exit, which would otherwise look through all objects for garbage
+    exit_quickly(0)
