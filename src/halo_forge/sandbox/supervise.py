@@ -22,7 +22,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from halo_forge._util.clock import RunningClock
-from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.errors import JudgeError, stop_if_cancelled
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import WORKDIR, Command
 from halo_forge.sandbox.environment import input_file, judge_errors, pipe
@@ -184,8 +184,7 @@ class _Supervisor:
         """Read the output and check the limits, until the process has ended or a limit is reached."""
         measure_at = self.started + self.interval_s
         while self.killed_by is None:
-            if cancel is not None and cancel.is_set():
-                raise Cancelled("stopped")
+            stop_if_cancelled(cancel)
             ready = {fd for fd, _ in self.poller.poll(max(0.0, (measure_at - time.monotonic()) * 1000))}
             now, ended = time.monotonic(), self.process.fd in ready
             self._read_ready_streams(ready)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from halo_forge._util.closing import Closeable
 from halo_forge._util.masking import masked
-from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, quote_path, require_linux
+from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, os_errors, quote_path, require_linux
 from halo_forge.sandbox.base import (
     AUTO,
     PAYLOAD_FD,
@@ -245,15 +245,14 @@ class Workspace(Closeable):
         return Command(argv, limits, payload=payload, read_only=self._read_only, hidden=self._hidden, env=variables)
 
     def _execute(self, job: Command, until: Callable[[], bool] | None = None) -> Execution:
-        with self._exclusive():
+        # halo-forge itself may be out of open files.
+        with self._exclusive(), os_errors(JudgeError, "the workspace can't be measured"):
             self._gauge.until = until
             try:
                 result = self._run_within_disk(job)
             except Shortage:
                 self._gauge.wait_until_others_notice()  # the caller may remove the files that have filled the disk
                 raise
-            except OSError as error:  # halo-forge itself may be out of open files
-                raise JudgeError(f"the workspace can't be measured: {error.strerror}") from error
         return replace(result, stdout=self._sanitize(result.stdout), stderr=self._sanitize(result.stderr))
 
     def _sanitize(self, content: bytes) -> bytes:

@@ -11,11 +11,11 @@ import marshal
 import os
 import socket
 import subprocess
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from halo_forge.errors import last_line
+from halo_forge.errors import convert_errors, last_line
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Zygote
 from halo_forge.sandbox.environment import max_rlimits, memory_file, prlimit_command
@@ -184,28 +184,20 @@ class RunningZygote:
 
     def _peek(self) -> bytes:
         """The start of the next message, without removing it from the socket."""
-        with _connection_errors():
+        with convert_errors(OSError, to=ZygoteFailed):
             return self.control.recv(_PEEK_BYTES, socket.MSG_PEEK)
 
     def _receive(self, timeout_s: float | None = None) -> tuple[bytes, list[int]]:
         self._wait(self.answer_timeout_s if timeout_s is None else timeout_s)
-        with _connection_errors():
+        with convert_errors(OSError, to=ZygoteFailed):
             message, fds = receive(self.control, _MAX_ANSWER_BYTES)
         if not message:
             raise ZygoteFailed("it has ended")
         return message, fds
 
     def _send(self, message: bytes, fds: Sequence[int] = ()) -> None:
-        with _connection_errors():
+        with convert_errors(OSError, to=ZygoteFailed):
             send(self.control, message, fds)
-
-
-@contextlib.contextmanager
-def _connection_errors() -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        raise ZygoteFailed(str(error)) from error
 
 
 def pin(pid: int, cpus: set[int]) -> None:

@@ -249,6 +249,5 @@ class PythonVerifier:
     def _run(self, command: Command) -> Execution:
         execution = self._context.run(command)
         if not execution.result and execution.killed_by is None:  # our programs always write a result
-            lines = shorten(execution.stderr.decode(errors="replace")).splitlines()
-            raise JudgeError(f"python did not start in the sandbox: {lines[-1] if lines else execution.exit_code}")
+            raise JudgeError(f"python did not start in the sandbox: {shorten(execution.failure_reason)}")
         return execution
