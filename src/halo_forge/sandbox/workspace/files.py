@@ -12,9 +12,9 @@ import shutil
 import socket
 import stat
 from collections.abc import Collection, Iterator
-from contextlib import ExitStack
 from pathlib import Path, PurePosixPath
 
+from halo_forge._util.closing import on_failure
 from halo_forge.sandbox.base import WORKDIR, Volume
 
 USER = "sandbox"
@@ -82,8 +82,8 @@ class Files:
         """Create a Unix socket, and listen on it."""
         real = self._resolve(path)
         self._make_parents(real, path)
-        with ExitStack() as on_failure:
-            listener = on_failure.enter_context(socket.socket(socket.AF_UNIX))
+        listener = socket.socket(socket.AF_UNIX)
+        with on_failure(listener.close):
             directory = os.open(real.parent, os.O_PATH)
             try:
                 listener.bind(f"/proc/self/fd/{directory}/{real.name}")  # a socket path is limited to 107 bytes
@@ -92,7 +92,6 @@ class Files:
             real.chmod(0o600)
             self._set_owner(real)
             listener.listen()
-            on_failure.pop_all()
         return listener
 
     def copy_tree(self, source: Path) -> None:

@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from halo_forge._util.closing import on_failure
 from halo_forge.errors import convert_errors, last_line
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Zygote
@@ -43,12 +44,11 @@ def spawn_zygote(
 ) -> tuple[subprocess.Popen[bytes], socket.socket]:
     """Start a zygote behind the command `prefix`, which inherits `fds`. Returns its process and its control socket."""
     control, zygote_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    with zygote_end, contextlib.ExitStack() as on_failure:
-        on_failure.enter_context(control).setblocking(False)
+    with zygote_end, on_failure(control.close):
+        control.setblocking(False)
         start = [str(zygote_end.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv]
         argv = [*prefix, *prlimit_command(max_rlimits()), *start]
         process = start_process(argv, [*fds, zygote_end.fileno()], env, (stdin, subprocess.PIPE, subprocess.PIPE), cwd)
-        on_failure.pop_all()
     return process, control
 
 

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from halo_forge._util.closing import on_failure
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, Zygote
@@ -239,11 +240,9 @@ class ZygotePool:
             if idle := self._idle.get(kind):
                 return idle.pop()
             start_future = self._starter.submit(self.start, kind)
-        try:
+        # Perhaps only the wait is interrupted, and the zygote still starts.
+        with on_failure(lambda: start_future.add_done_callback(self._close_when_started)):
             return start_future.result()
-        except BaseException:  # perhaps only the wait was interrupted, and the zygote still starts
-            start_future.add_done_callback(self._close_when_started)
-            raise
 
     @contextlib.contextmanager
     def _pinned(self, zygote: RunningZygote) -> Iterator[None]:
