@@ -217,12 +217,13 @@ def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, R
 
 
 def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard:
-    """Build a suite's leaderboard, with the requested k values and metrics that all its runs have, or else pass@1.
+    """Build a suite's leaderboard, with the metrics of all its runs, and each k that the samples allow, or else pass@1.
 
     As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
     """
     requested_ks = sorted({k for spec in specs for k in spec.k or ()})
-    ks = [k for k in requested_ks if all(result.pass_at_k.get(k) is not None for result in results.values())]
+    fewest_samples = min(count.n for result in results.values() for count in (result.problems or {}).values())
+    ks = [k for k in requested_ks if k <= fewest_samples]
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
     # All cells share their settings. If unjudged problems still make them incomparable, the table says so.
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)

@@ -140,6 +140,16 @@ def test_the_ranking_does_not_depend_on_the_order_of_the_benchmarks() -> None:
         assert measured(suite(BAD, samples=5, benchmarks=order))[0].table.ks == (5,)
 
 
+@pytest.mark.parametrize(("ks", "shown"), [(("1,3", 3), (1, 3)), ((2, None), (2,)), ((2, 3), (2, 3))])
+def test_the_table_has_each_k_of_the_file_that_the_samples_allow(ks: tuple[Any, ...], shown: tuple[int, ...]) -> None:
+    benchmarks = [{"name": name, "prompts": "p.jsonl", "k": k} for name, k in zip("xy", ks, strict=True)]
+    table = measured(suite(BAD, samples=3, benchmarks=benchmarks))[0].table
+    assert (table.ks, table.mean("bad")) == (shown, 0)
+
+    benchmarks.append({"name": "z", "prompts": "p.jsonl", "samples": 1})
+    assert measured(suite(BAD, samples=3, benchmarks=benchmarks))[0].table.ks == (1,)
+
+
 def test_a_failing_cell_stops_no_other() -> None:
     def broken(messages: list[dict[str, str]]) -> str:
         raise KeyError(len(messages))
