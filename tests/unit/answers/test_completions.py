@@ -77,7 +77,11 @@ def test_a_function_that_the_tests_call_is_kept() -> None:
 
 @pytest.mark.parametrize(
     ("language", "code"),
-    [(Language.PYTHON, f"{BODY}print(total([3]))\n"), (Language.JAVASCRIPT, "/*\n```\n*/\n}\nf();\n")],
+    [
+        (Language.PYTHON, f"{BODY}print(total([3]))\n"),
+        (Language.JAVASCRIPT, "/*\n```\n*/\n}\nf();\n"),
+        (Language.BASH, 'bc <<< "scale=2; 1/3"\n'),
+    ],
 )
 def test_a_whole_program_ends_only_at_a_fence(language: Language, code: str) -> None:
     problem = Problem("p", "f\n", language, cases=(Case("", "3"),), prompt_is_code=True)

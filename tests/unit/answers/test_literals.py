@@ -28,6 +28,8 @@ ONE_LINE = [
     ("python", "a «'b # c'» «# d»\ne «'unclosed»\nf"),
     ("python", '«""""""» a'),
     ("bash", 'echo "$(a)" «# b»\nc'),
+    ("bash", "read a <<< word «# b»\nword"),
+    ("bash", "echo $((1 << n | (m & 1))) «# b»\nn=1"),
 ]
 
 

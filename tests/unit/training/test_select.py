@@ -79,6 +79,8 @@ def test_other_languages_go_by_their_text() -> None:
         (Language.BASH, "echo 1 # WORD", True),
         (Language.RUST, "fn f<'a>() { // it's WORD\n}", True),
         (Language.BASH, "cat <<END\n# WORD\nEND", False),
+        (Language.BASH, 'bc <<< "scale=2; 1/3"\n# WORD', True),
+        (Language.BASH, "echo $((1 << n | (m & 1)))\n# WORD", True),
         (Language.JAVASCRIPT, "console.log(`http://WORD`)", False),
         (Language.JAVASCRIPT, "const terms = text.split(/[/*]/);\nWORD(terms);", False),
         (Language.PHP, "<?php # reads logs/*.txt\nWORD();", False),

@@ -28,7 +28,8 @@ LITERAL = {
     Syntax.PYTHON: re.compile(rf"#[^\n]*|(?P<quoted>\"\"\"|''')|{_ONE_LINE_STRING}"),
     Syntax.SHELL: re.compile(
         r"(?<!\S)#[^\n]*|\\."  # a comment (but not $#), or an escaped character
-        r"|<<-?[ \t]*[\"']?(?P<heredoc>[A-Za-z_]\w*)"  # <<EOF, <<-'EOF'
+        r"|(?<!<)<<(?!.{0,200}\)\))"  # a << that is no here-string (<<<), and no shift as in $((1 << n))
+        r"-?[ \t]*[\"']?(?P<heredoc>[A-Za-z_]\w*)"  # <<EOF, <<-'EOF'
         r"|(?P<quoted>\")|(?P<verbatim>')"
     ),
 }
