@@ -18,6 +18,7 @@ MULTI_LINE = [
     ("javascript", "a «`b\n\\` c`» d"),
     ("go", "a «`b\n\\`» d"),
     ("rust", 'a «r##"b"#\n"##» d'),
+    ("rust", 'a «r"b\n\\"» d'),
     ("rust", 'f<\'a>(«"b\n\\" c"») d'),
     ("python", 'a «"""b\n\'\'\' c"""» d'),
     ("bash", "cat «<<-'END'\nENDING\n\tEND»\nEND"),

@@ -22,7 +22,7 @@ LITERAL = {
     ),
     Language.RUST: re.compile(
         r"//[^\n]*|(?P<block_comment>/\*)"
-        r"|r(?P<rust_raw>#{1,8})\"|(?P<quoted>\")"  # r#"text"# and "text"
+        r"|r(?P<rust_raw>#{0,8})\"|(?P<quoted>\")"  # r#"text"#, r"text" and "text"
         r"|'(?:\\[^\n']{1,10}|[^'\\\n])'"  # 'x' and '\n', but not the lifetime 'a
     ),
     Syntax.PYTHON: re.compile(rf"#[^\n]*|(?P<quoted>\"\"\"|''')|{_ONE_LINE_STRING}"),
