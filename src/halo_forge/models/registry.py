@@ -429,9 +429,9 @@ def _unknown_model_message(model: str, path: Path) -> str:
         f"{', '.join(MODELS)} (built in), a .gguf file, a model's directory, a hub id (OWNER/NAME, or "
         f"OWNER/NAME:Q4_K_M for a GGUF file), a server such as {EXAMPLE}, or scripted:FILE"
     )
-    if os.path.isdir(path) and any(step_of(child) is not None for child in models_in(path)):
+    if os.path.isdir(model) and any(step_of(child) is not None for child in models_in(path)):
         return f"model '{model}' is a folder of checkpoints; name one, or measure all with benchmark checkpoints"
-    if os.path.isdir(path):
+    if os.path.isdir(model):  # not `path`, which is the current directory for an empty name
         inside = [*sorted(path.glob("*.gguf")), *models_in(path)]
         advice = f"give what is inside, such as {inside[-1]}" if inside else "copy the whole model, or name another one"
         return f"model '{model}' is a directory without config.json or adapter_config.json; {advice}"

@@ -43,6 +43,10 @@ def test_a_misspelt_name(model: str) -> None:
     assert "did you mean 'smollm2-135m'" in complaint(model)
 
 
+def test_an_empty_name_is_not_called_a_directory() -> None:
+    assert complaint("").startswith("unknown model ''; give ")
+
+
 def test_a_misspelt_file(tmp_path: Path) -> None:
     (tmp_path / "tiny-q4.gguf").write_bytes(b"")
     said = complaint(f"{tmp_path}/tiny-q5.gguf")
