@@ -18,6 +18,7 @@ MULTI_LINE = [
     ("javascript", "a «`b\n\\` c`» d"),
     ("go", "a «`b\n\\`» d"),
     ("rust", 'a «r##"b"#\n"##» d'),
+    ("rust", 'a «r"b\n\\"» d'),
     ("rust", 'f<\'a>(«"b\n\\" c"») d'),
     ("python", 'a «"""b\n\'\'\' c"""» d'),
     ("bash", "cat «<<-'END'\nENDING\n\tEND»\nEND"),
@@ -28,6 +29,8 @@ ONE_LINE = [
     ("python", "a «'b # c'» «# d»\ne «'unclosed»\nf"),
     ("python", '«""""""» a'),
     ("bash", 'echo "$(a)" «# b»\nc'),
+    ("bash", "read a <<< word «# b»\nword"),
+    ("bash", "echo $((1 << n | (m & 1))) «# b»\nn=1"),
 ]
 
 

@@ -22,13 +22,14 @@ LITERAL = {
     ),
     Language.RUST: re.compile(
         r"//[^\n]*|(?P<block_comment>/\*)"
-        r"|r(?P<rust_raw>#{1,8})\"|(?P<quoted>\")"  # r#"text"# and "text"
+        r"|r(?P<rust_raw>#{0,8})\"|(?P<quoted>\")"  # r#"text"#, r"text" and "text"
         r"|'(?:\\[^\n']{1,10}|[^'\\\n])'"  # 'x' and '\n', but not the lifetime 'a
     ),
     Syntax.PYTHON: re.compile(rf"#[^\n]*|(?P<quoted>\"\"\"|''')|{_ONE_LINE_STRING}"),
     Syntax.SHELL: re.compile(
         r"(?<!\S)#[^\n]*|\\."  # a comment (but not $#), or an escaped character
-        r"|<<-?[ \t]*[\"']?(?P<heredoc>[A-Za-z_]\w*)"  # <<EOF, <<-'EOF'
+        r"|(?<!<)<<(?!.{0,200}\)\))"  # a << that is no here-string (<<<), and no shift as in $((1 << n))
+        r"-?[ \t]*[\"']?(?P<heredoc>[A-Za-z_]\w*)"  # <<EOF, <<-'EOF'
         r"|(?P<quoted>\")|(?P<verbatim>')"
     ),
 }
