@@ -42,7 +42,7 @@ from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, memory_advice
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.rounds import Rounds
-from halo_forge.training.teacher import Teacher, for_teacher
+from halo_forge.training.teacher import Teacher, for_teacher, teacher_errors
 from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Counted, Event, Finished, Listener, Note, Waiting, waiting
 
@@ -280,13 +280,9 @@ class PhaseRunner:
         settings.update(prompt_style=style, prompt_revision=plan.settings.prompt_revision)
         settings["stop_after_code"] = plan.stop_after_code and style is PromptStyle.CHAT
         runner = replace(self, listener=self._tell_of_teacher)
-        try:
+        asked = f"--teacher, asked with the student's {style} prompts"
+        with teacher_errors(ModelError, asked), teacher_errors(PhaseFailed):
             runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
-        except ModelError as error:
-            reason = for_teacher(str(error))
-            raise ModelError(f"--teacher, asked with the student's {style} prompts: {reason}") from error
-        except PhaseFailed as failed:
-            raise PhaseFailed(for_teacher(str(failed))) from failed
 
     def _tell_of_teacher(self, event: Event) -> None:
         """Pass an event on, with advice that works for the teacher."""

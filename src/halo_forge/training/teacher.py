@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Any, get_args
 
-from halo_forge.errors import ModelError, UserError, did_you_mean
+from halo_forge.errors import ModelError, UserError, convert_errors, did_you_mean
 from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.registry import ENGINES, EngineRequest, check_request, find_model
 from halo_forge.runs.fields import several
@@ -35,6 +36,11 @@ def for_teacher(advice: str) -> str:
     advice = advice.replace("use --samples", "use --train-samples")
     advice = re.sub(r"--model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
+
+
+def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextManager[None]:
+    """Reword the errors of this kind with `for_teacher`, as ``PREFIX: the message``."""
+    return convert_errors(kind, to=lambda message: kind(for_teacher(message)), prefix=prefix)
 
 
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
@@ -71,10 +77,8 @@ class Teacher:
         """A teacher that is prompted, sampled and judged like the student, except for its own `options`."""
         shared = {name: value for name, value in student.given().items() if name not in _NOT_SHARED}
         settings = {name: value for name, value in (shared | dict(options)).items() if value is not None}
-        try:
+        with teacher_errors(UserError):
             return cls(model, RunSettings(**settings))
-        except UserError as error:
-            raise UserError(for_teacher(str(error))) from None
 
     def check(self) -> None:
         """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or sent."""

@@ -45,7 +45,7 @@ from halo_forge.training.resources import DiskNeeds, model_bytes, training_memor
 from halo_forge.training.resume import check_resumable, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
-from halo_forge.training.teacher import for_teacher
+from halo_forge.training.teacher import for_teacher, teacher_errors
 from halo_forge.training.trial import Trial, check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import Listener, Note, waiting
@@ -208,11 +208,9 @@ def dry_run_preview(setup: Setup) -> DryRun:
     if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples)):
         style = plan.settings.prompt_style if base is None else load_tokenizer(base, student_sampling(plan)).style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
-        try:
+        with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
             teacher_source = find_model(plan.teacher.model, settings.engine)
             teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
-        except ModelError as error:
-            raise ModelError(f"--teacher, asked with the student's prompts: {for_teacher(str(error))}") from None
         downloads += missing
     check_writable(paths.root, str(paths.root))
     if fresh or not paths.cycle(1).figures.exists():  # as in `preflight`
