@@ -137,7 +137,6 @@ def _train(
     trainer = Trainer(spec.train_gpus, cancel, listener, spec.hardware_metrics, lambda: tokenizer, gguf_file(source))
     disk = DiskNeeds(trainings=1, model=model_bytes(base))
     disk.check(paths.root)
-    listener(Note("trying a step of training"))
     try_training(trainer, base, settings, exporter, paths.root, disk)
 
     done_marker.lock_directory(paths.root)

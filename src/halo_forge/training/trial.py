@@ -6,7 +6,6 @@ An error then shows at once, and not after hours of sampling and training.
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
@@ -21,6 +20,7 @@ from halo_forge.training.job import Speeds, TrainSettings, read_figures
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths, Plan
 from halo_forge.training.resources import DiskNeeds
+from halo_forge.types.events import Note
 
 # Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
 _PROMPT, _ANSWER = (10, 11, 12, 13), [14, 15, 16]
@@ -42,18 +42,18 @@ def try_training(
     Raises `UserError` if the training or its export would fail. Only a killed trial leaves its files behind, and
     they use disk space until the next trial in `root` starts.
     """
+    trainer.listener(Note("trying a step of training"))
     assert trainer.load_tokenizer is not None
     example = Example(_PROMPT, with_end(trainer.load_tokenizer(), _ANSWER))
     with _trial_folder(root) as folder:
         paths = CyclePaths(folder)
         write_examples(paths.examples, [example] * settings.batch)
-        started = time.monotonic()
         try:
-            trainer.train(base, paths, settings, trial=True)
+            seconds = trainer.train(base, paths, settings, trial=True)
         except TrainingError as error:
             last_log_line = last_line(paths.log.read_bytes()) or "it printed nothing"
             raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted
-        trial = Trial(time.monotonic() - started, read_figures(paths.figures).speeds)
+        trial = Trial(seconds, read_figures(paths.figures).speeds)
         disk = replace(disk, model=weight_bytes(paths.final_model), adapter=weight_bytes(paths.adapter))
         if exporter is not None:
             try:

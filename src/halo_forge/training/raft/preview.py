@@ -48,7 +48,7 @@ from halo_forge.training.split import Split
 from halo_forge.training.teacher import for_teacher, teacher_errors
 from halo_forge.training.trial import Trial, check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
-from halo_forge.types.events import Listener, Note, waiting
+from halo_forge.types.events import Listener, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 from halo_forge.verifiers import feedback
 
@@ -232,7 +232,6 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
     if not setup.spec.fresh and paths.cycle(1).figures.exists():  # the model has been sampled and trained already
         disk = setup.checked_disk()
         if setup.exporter is not None and disk.trainings:  # --export may have been added since
-            listener(Note("trying a step of training, and its export"))
             try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
         return _training_notes(plan, parts, disk)
 
@@ -243,7 +242,6 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
         check_enough_steps(plan)
         notes = _training_notes(plan, parts, disk)
 
-    listener(Note("trying a step of training"))
     trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
     return notes + _duration_notes(plan, planned, parts, trial)
 
