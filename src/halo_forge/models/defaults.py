@@ -71,7 +71,7 @@ def _read_model_settings(source: ModelSource) -> Mapping[str, Any] | None:
 
 def _checkpoint_values(weights: Checkpoint) -> dict[str, Any]:
     """The sampling settings in ``generation_config.json``, from the last adapter that has one or from the base."""
-    files = (directory / _GENERATION_CONFIG for directory in (*reversed(weights.adapters), weights.base))
+    files = (directory / _GENERATION_CONFIG for directory in reversed(weights.directories))
     file = next(filter(Path.is_file, files), None)
     if file is None:
         return {}

@@ -68,6 +68,11 @@ class Checkpoint:
     borrowed_tokenizer: Path | None = None  # another directory, if the tokenizer is in none of these
 
     @property
+    def directories(self) -> tuple[Path, ...]:
+        """The directories of all weights, in the order in which they are applied."""
+        return (self.base, *self.adapters)
+
+    @property
     def tokenizer(self) -> Path:
         """The directory of the tokenizer: the last adapter that has one, or else the base."""
         return self.borrowed_tokenizer or next(filter(_has_tokenizer, reversed(self.adapters)), self.base)
@@ -75,16 +80,16 @@ class Checkpoint:
     @property
     def path(self) -> Path:
         """The directory that the user named as the model: that of the last LoRA adapter, or else of the base model."""
-        return self.adapters[-1] if self.adapters else self.base
+        return self.directories[-1]
 
     def sha256(self) -> str:
         """Hash of the weights file; for several files, hash of a list with a line ``SHA-256 NAME`` for each."""
-        files = [file for directory in (self.base, *self.adapters) for file in weight_files(directory)]
+        files = [file for directory in self.directories for file in weight_files(directory)]
         return _sha256_of_all(files) if len(files) > 1 else _sha256(files[0])
 
     def config_sha256(self) -> str:
         """Hash of a list with a line ``SHA-256 NAME`` for each other file that affects the samples."""
-        directories = filter(None, (self.base, *self.adapters, self.borrowed_tokenizer))
+        directories = filter(None, (*self.directories, self.borrowed_tokenizer))
         files = (directory / name for directory in directories for name in _CONFIG_FILES)
         return _sha256_of_all(file for file in files if file.is_file())
 
@@ -108,7 +113,7 @@ class Checkpoint:
             sha256=self.sha256(),
             config_sha256=self.config_sha256(),
             deterministic=deterministic,
-            size_bytes=sum(map(weight_bytes, (self.base, *self.adapters))),
+            size_bytes=sum(map(weight_bytes, self.directories)),
             stages=self.stages(),
         )
 

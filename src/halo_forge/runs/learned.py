@@ -40,7 +40,7 @@ def learned_at(path: Path) -> list[Fingerprint]:
         return []
 
     weights, learned = resolve(path), []
-    for directory in (weights.base, *weights.adapters):  # another trainer's adapter may be on top of our model
+    for directory in weights.directories:  # another trainer's adapter may be on top of our model
         file = directory / LEARNED_FILE
         learned += _decode(file.read_bytes(), file) if file.is_file() else _learned_in_cycle(directory.resolve().parent)
     return learned

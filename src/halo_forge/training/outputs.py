@@ -6,7 +6,7 @@ import re
 from functools import partial
 from pathlib import Path
 
-from halo_forge.models.directories import resolve, short_name
+from halo_forge.models.directories import short_name
 from halo_forge.models.gguf import read_header
 from halo_forge.models.prompt_style import choice_from_metadata
 from halo_forge.runs.outputs import official_outputs, run_outputs, trackers_output
@@ -18,12 +18,6 @@ from halo_forge.training.plan import SPLITS, CyclePaths, RunPaths
 
 _IS_FIGURES = document_with("examples", "steps", "sum_lr")
 _CYCLE_NAME = re.compile(r"cycle_\d+")
-
-
-def model_folders(base: Path) -> list[Path]:
-    """The folders from which a model is loaded: that of its full weights, and those of its adapters."""
-    weights = resolve(base)
-    return [weights.base, *weights.adapters]
 
 
 def training_outputs(paths: CyclePaths, *, exports: bool) -> list[Output]:

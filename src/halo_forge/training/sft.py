@@ -36,7 +36,7 @@ from halo_forge.training.examples import IGNORED, Example, context_length, from_
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.held_out import without_own_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
-from halo_forge.training.outputs import model_folders, training_outputs
+from halo_forge.training.outputs import training_outputs
 from halo_forge.training.phases import Trainer, check_installed
 from halo_forge.training.plan import PLAN, CyclePaths
 from halo_forge.training.references import passing_references
@@ -75,7 +75,7 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     source = download_model(find_model(str(spec.model)), listener, cancel)  # another file may stand in for it
     base = trainable(source, listener, cancel)
     outputs = training_outputs(paths, exports=spec.export is not None)
-    declare(reads=[spec.data, gguf_file(source), *model_folders(base)], writes=outputs)
+    declare(reads=[spec.data, gguf_file(source), *resolve(base).directories], writes=outputs)
     requested = _identity(spec, base)
     exporter = Exporter.of(spec, source, cancel)
     if exporter is not None:

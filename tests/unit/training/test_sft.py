@@ -13,7 +13,7 @@ import pytest
 
 from halo_forge.errors import Cancelled, ModelError, StoreError, UserError
 from halo_forge.models.built_in import BuiltInModel
-from halo_forge.models.directories import model_directory
+from halo_forge.models.directories import model_directory, resolve
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.registry import ModelSource
 from halo_forge.runs import inputs
@@ -21,7 +21,7 @@ from halo_forge.store.ownership import declare
 from halo_forge.training import done_marker, sft
 from halo_forge.training.conversations import Encoded
 from halo_forge.training.examples import Example
-from halo_forge.training.outputs import model_folders, raft_outputs, training_outputs
+from halo_forge.training.outputs import raft_outputs, training_outputs
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.sft import (
@@ -167,8 +167,8 @@ def test_the_model_that_is_trained_is_never_where_the_new_one_goes(tmp_path: Pat
     (adapter / "adapter_config.json").write_text(json.dumps({"base_model_name_or_path": str(base)}))
     for model in (base, adapter):
         with pytest.raises(StoreError, match="which is an input; choose another --output"):
-            check(tmp_path / "sft", *model_folders(model))
-        check(tmp_path / "sft2", *model_folders(model))
+            check(tmp_path / "sft", *resolve(model).directories)
+        check(tmp_path / "sft2", *resolve(model).directories)
 
 
 def test_data_that_would_be_replaced(tmp_path: Path) -> None:

@@ -147,7 +147,7 @@ def _save_merged(weights: Checkpoint, dtype: str, directory: Path) -> Path:
     save_model(load(weights, "cpu", dtype), weights, directory)
     if weights.adapters:  # merged weights no longer show that they are fine-tuned
         record_style(directory, read_prompt_tokenizer(weights, SamplingSettings(), weights.path).style)
-    for stage in (weights.base, *weights.adapters):  # each record includes those before it
+    for stage in weights.directories:  # each record includes those before it
         if (stage / LEARNED_FILE).is_file():
             shutil.copyfile(stage / LEARNED_FILE, directory / LEARNED_FILE)
     return directory

@@ -130,7 +130,7 @@ def export_model(
         advice = "repeat the command that made it, without --gguf, or choose another --output"
         raise UserError(f"--gguf {gguf} is the file of the export in {folder}; to check it, {advice}")
     check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
-    declare(reads=[weights.base, *weights.adapters, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
+    declare(reads=[*weights.directories, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
     _claim_folder(folder, identity, outputs, fresh=spec.fresh)
     if needs_conversion:
         write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))

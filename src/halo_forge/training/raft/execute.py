@@ -13,6 +13,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.errors import PhaseFailed, UserError, pluralise
+from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.preview import missing_download
 from halo_forge.models.registry import ModelSource, find_model
@@ -47,7 +48,7 @@ from halo_forge.training.held_out import (
     without_faults,
     without_own_tests,
 )
-from halo_forge.training.outputs import model_folders, raft_outputs
+from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import FOR_OTHER_LANGUAGE, PhaseRunner, Trainer, check_installed, missing_packages
 from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
@@ -151,7 +152,7 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
     if isinstance(spec, FullSpec):
         reads += [spec.train_prompts, spec.train_only, *spec.also_test]
     if source.path is not None and missing_download(source) is None and source.path.is_dir():
-        reads += model_folders(source.path)
+        reads += resolve(source.path).directories
 
     page = page_output(spec.html, creates=paths.root)
     declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
