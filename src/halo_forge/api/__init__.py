@@ -67,8 +67,6 @@ def run(
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
         resume_hint = f"make the call with model_name={settings['model_name']!r}"
-    if dry_run and callable(model):
-        model = str  # a dry run never calls the function, which may not be picklable, so any callable can replace it
     return _execute_run(resume_hint, dry_run, model=model, prompts=prompts, **settings)
 
 

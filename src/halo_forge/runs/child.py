@@ -39,9 +39,13 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
     See `call_in_child` for errors.
     """
     function = spec.model if callable(spec.model) else None
-    picklable_spec = spec if function is None else spec.model_copy(update={"model": None})
-    result: Result = call_in_child("halo_forge.runs.execute:execute", picklable_spec, listener, cancel, function)
+    result: Result = call_in_child("halo_forge.runs.execute:execute", spec, listener, cancel, function)
     return result
+
+
+def picklable(spec: RunSpec) -> RunSpec:
+    """`spec` with the placeholder `str` for a model that is a function, because not every function can be pickled."""
+    return spec.model_copy(update={"model": str}) if callable(spec.model) else spec
 
 
 def call_in_child(
@@ -55,6 +59,7 @@ def call_in_child(
     Args:
         task: ``MODULE:FUNCTION``. Only the child imports the module.
         function: the model of a `RunSpec`, if it is a Python function. The child calls it through the connection.
+            A task that never calls its model, such as a dry run, needs none.
 
     Raises:
         RunKilled: the process ended without a result. Finished work is kept.
@@ -65,7 +70,7 @@ def call_in_child(
     with connection, child:
         # An interrupt here kills the child: it has no work yet, and would wait for the rest of the message for ever.
         with contextlib.suppress(OSError):  # the child has already exited; `_listen` detects that
-            connection.send(argument)
+            connection.send(picklable(argument) if isinstance(argument, RunSpec) else argument)
         try:
             end = _listen(connection, process, listener, function, cancel)
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -167,8 +172,7 @@ def _serve(descriptor: int, task: str) -> None:
     call = resolve_name(task)
     caller = _CallerConnection(descriptor)
     argument = caller.connection.recv()
-    # If the model is a function, `execute_in_child` has removed it from the spec, and it runs in the caller.
-    if isinstance(argument, RunSpec) and argument.model is None and argument.samples_file is None:
+    if isinstance(argument, RunSpec) and callable(argument.model):  # see `picklable`; the function runs in the caller
         argument = argument.model_copy(update={"model": caller.ask})
     for signal_number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
         signal.signal(signal_number, lambda *_: caller.stop())

@@ -16,7 +16,7 @@ from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf import part_names
 from halo_forge.models.registry import find_model
-from halo_forge.runs.child import call_in_child
+from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.dry_run import check_and_plan, check_outputs, check_stored_problems_and_verdicts
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.from_model import FromModel
@@ -57,11 +57,8 @@ class CheckedRuns:
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
     """Run `check` in a child process, because it opens a sandbox."""
-    picklable_specs = dict(request.specs)
-    for title, spec in request.specs.items():
-        if callable(spec.model):  # the check calls no model function, and not every function can be pickled
-            picklable_specs[title] = spec.model_copy(update={"model": str})  # `str` is a picklable placeholder
-    checked: CheckedRuns = call_in_child(f"{__name__}:check", replace(request, specs=picklable_specs), listener, cancel)
+    specs = {title: picklable(spec) for title, spec in request.specs.items()}  # the check calls no model function
+    checked: CheckedRuns = call_in_child(f"{__name__}:check", replace(request, specs=specs), listener, cancel)
     return checked
 
 
@@ -105,8 +102,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
 
 def judging_identity_in_child(spec: RunSpec, cancel: threading.Event) -> JSONObject:
     """Run `judging_identity` in a child process, because it opens a sandbox."""
-    picklable_spec = spec.model_copy(update={"model": str})  # see `check_in_child`
-    identity: JSONObject = call_in_child(f"{__name__}:judging_identity", picklable_spec, ignore, cancel)
+    identity: JSONObject = call_in_child(f"{__name__}:judging_identity", spec, ignore, cancel)
     return identity
 
 
