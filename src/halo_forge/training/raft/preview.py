@@ -45,10 +45,10 @@ from halo_forge.training.resources import DiskNeeds, model_bytes, training_memor
 from halo_forge.training.resume import check_resumable, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
-from halo_forge.training.teacher import for_teacher
+from halo_forge.training.teacher import for_teacher, teacher_errors
 from halo_forge.training.trial import Trial, check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
-from halo_forge.types.events import Listener, Note, waiting
+from halo_forge.types.events import Listener, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 from halo_forge.verifiers import feedback
 
@@ -208,11 +208,9 @@ def dry_run_preview(setup: Setup) -> DryRun:
     if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples)):
         style = plan.settings.prompt_style if base is None else load_tokenizer(base, student_sampling(plan)).style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
-        try:
+        with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
             teacher_source = find_model(plan.teacher.model, settings.engine)
             teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
-        except ModelError as error:
-            raise ModelError(f"--teacher, asked with the student's prompts: {for_teacher(str(error))}") from None
         downloads += missing
     check_writable(paths.root, str(paths.root))
     if fresh or not paths.cycle(1).figures.exists():  # as in `preflight`
@@ -234,7 +232,6 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
     if not setup.spec.fresh and paths.cycle(1).figures.exists():  # the model has been sampled and trained already
         disk = setup.checked_disk()
         if setup.exporter is not None and disk.trainings:  # --export may have been added since
-            listener(Note("trying a step of training, and its export"))
             try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
         return _training_notes(plan, parts, disk)
 
@@ -245,7 +242,6 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
         check_enough_steps(plan)
         notes = _training_notes(plan, parts, disk)
 
-    listener(Note("trying a step of training"))
     trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
     return notes + _duration_notes(plan, planned, parts, trial)
 
