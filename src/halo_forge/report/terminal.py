@@ -22,7 +22,6 @@ from halo_forge.report.numbers import (
     format_significant,
 )
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
@@ -103,7 +102,7 @@ def next_steps(
     judged, tokens, sampling = result.samples.total, result.tokens, result.run.get("sampling")
     if rerun and sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
-        if tokens.thinking_cut and not has_completion_prompts(result.run):  # a budget needs chat prompts
+        if tokens.thinking_cut and any("--think-budget" in caveat.advice for caveat in result.caveats):
             new_budget = advised_budget(limit + (budget or 0))
             output = _sibling_result(result, f"think-{new_budget}")
             options = {"--think-budget": str(new_budget), "--output": output}

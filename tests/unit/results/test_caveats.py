@@ -490,6 +490,22 @@ def test_a_higher_token_limit_is_the_next_step_only_if_it_applies(own_limit: int
     assert ("let it write more" in dict(next_steps(found, "halo-forge", str, has_page=True))) is is_suggested
 
 
+@pytest.mark.parametrize(
+    ("sample", "style", "is_suggested"),
+    [
+        ({"finish_reason": FinishReason.LENGTH}, "chat", True),
+        ({"finish_reason": FinishReason.LENGTH}, "completion", False),
+        ({"finish_reason": FinishReason.STOP}, "chat", False),
+        ({"finish_reason": FinishReason.LENGTH, "anomalies": (Anomaly.CONTEXT_FULL,)}, "chat", False),
+    ],
+)
+def test_a_budget_is_the_next_step_only_if_it_can_help(sample: dict[str, Any], style: str, is_suggested: bool) -> None:
+    found = result(all_right(outcome=Outcome.NO_CODE, text="<think>Hm", **sample), max_tokens=512, prompt_style=style)
+    found = found.model_copy(update={"path": "r.json", "run": found.run | {"samples": 2}})
+    steps = next_steps(found, "halo-forge", str, has_page=True)
+    assert any("--think-budget" in command for _, command in steps) is is_suggested
+
+
 def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=8))
     problems, first = ProblemSet("p", "here", (problem,)), judged(problem, 0, Outcome.WRONG_ANSWER)
