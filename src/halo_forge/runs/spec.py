@@ -247,7 +247,8 @@ class RunSettings(ScoreSettings, frozen=True):
         protocol_has_no_chat = harness and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION)
         if name and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
             option = f"--protocol {self.protocol}" if protocol_has_no_chat else "--prompt-style completion"
-            raise UserError(f"{option_of(name)} needs a chat, and {option} uses completion prompts; leave one out")
+            conflict = "prefills the answer" if harness and harness.answer_start else "uses completion prompts"
+            raise UserError(f"{option_of(name)} needs a chat, and {option} {conflict}; leave one out")
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2, or leave it out")
         return self
