@@ -171,6 +171,19 @@ def test_the_advice_about_a_teacher_names_its_option(tmp_path: Path) -> None:
     assert "give --teacher-option max-tokens=" in warning
 
 
+def test_an_agents_plan_has_a_typical_figure(tmp_path: Path) -> None:
+    setup = set_up(tmp_path, agent=True, teacher="big", teacher_option=["price-in=1", "price-out=2"])
+    planned = preview(setup)
+    assert planned.typical is not None
+    assert planned.typical.completion_tokens == sum(run.samples for run in planned.runs) * 6 * 275
+    assert planned.typical.cost
+
+    setup.paths.cycle(1).root.mkdir()
+    setup.paths.cycle(1).samples.write_text(json.dumps({"missing": 0, "unscored": 0}))
+    assert preview(setup).runs[1].typical is None
+    assert preview(set_up(tmp_path)).typical is None
+
+
 def test_failed_requests_are_planned_until_the_cycle_has_kept_samples(tmp_path: Path) -> None:
     setup = set_up(tmp_path, teacher="big", teacher_option=["price-in=1", "price-out=2"])
     cycle = setup.paths.cycle(1)

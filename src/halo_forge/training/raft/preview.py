@@ -23,6 +23,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, find_model, open_engine
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
+from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request
@@ -107,6 +108,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         if is_kept and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
+        run = with_typical_usage(run, workload)
         return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
 
     def phases() -> Iterator[RunPlan]:
