@@ -111,8 +111,8 @@ def _notes(session: Session) -> Iterator[str]:
     gpus = counted_devices(session, DeviceKind.GPU)
     logs = [session.devices[index] for index in gpus]
     if logs and not any(log.ours for log in logs):
-        which = "the machine's GPU" if len(logs) == 1 else f"all {len(logs)} GPUs of the machine"
-        yield f"no process of this run was seen on a GPU: the GPU figures are those of {which}, whoever used it"
+        which, it = ("the machine's GPU", "it") if len(logs) == 1 else (f"all {len(logs)} GPUs of the machine", "them")
+        yield f"no process of this run was seen on a GPU: the GPU figures are those of {which}, whoever used {it}"
     for log in logs:
         if log.info.in_package:
             yield f"{log.info.name} is integrated into a CPU: its power includes the CPU's; they are never added"

@@ -150,7 +150,7 @@ def test_processes_that_cannot_be_told_apart() -> None:
 def test_no_process_on_any_gpu() -> None:
     found = hardware(looked_at([steady("a"), steady("b")], range(101)))
     assert found.gpu_energy_wh == pytest.approx(2)
-    assert "all 2 GPUs of the machine" in found.notes[0]
+    assert "all 2 GPUs of the machine, whoever used them" in found.notes[0]
 
 
 def test_sessions_add_up() -> None:
