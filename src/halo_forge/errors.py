@@ -133,20 +133,22 @@ def stop_if_cancelled(cancel: threading.Event | None) -> None:
 
 
 _OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
+_SAME_COMMAND = "run the same command"
 
 
-def options_to_keywords(message: str, keywords: Mapping[str, str]) -> str:
-    """Replace each option in a message by its Python keyword. `keywords` maps names such as ``top_p`` to that text."""
-    return _OPTION.sub(lambda match: keywords.get(match[1].replace("-", "_"), match[0]), message)
+def options_to_keywords(message: str, keywords: Mapping[str, str], resume_hint: str) -> str:
+    """Reword a message for Python. `keywords` maps names such as ``top_p`` to the text that replaces their option."""
+    message = _OPTION.sub(lambda match: keywords.get(match[1].replace("-", "_"), match[0]), message)
+    return message.replace(_SAME_COMMAND, resume_hint)
 
 
 @contextmanager
-def reword_options_in_errors(keywords: Mapping[str, str]) -> Iterator[None]:
+def reword_options_in_errors(keywords: Mapping[str, str], resume_hint: str = _SAME_COMMAND) -> Iterator[None]:
     """Reword the errors of a block with `options_to_keywords`."""
     try:
         yield
     except HaloForgeError as error:
-        error.args = (options_to_keywords(str(error), keywords),)
+        error.args = (options_to_keywords(str(error), keywords, resume_hint),)
         raise
 
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, overload
 from halo_forge.api import signatures
 from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
-from halo_forge.errors import HaloForgeError, UserError, options_to_keywords
+from halo_forge.errors import UserError, options_to_keywords, reword_options_in_errors
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.messages import without_none
 from halo_forge.report.caveat_text import Severity, lines_of
@@ -114,7 +114,7 @@ def compare(
     for source in sources if baseline is None else [*sources, baseline]:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"{type(source).__name__} is not a result; give what run or score returned, or its file")
-    with _reword_errors():
+    with reword_options_in_errors(_KEYWORDS, _RESUME_HINT):
         ks, extra_metrics = parse_ks(k), parse_metrics(metrics)
         return comparison.compare(
             sources,
@@ -143,7 +143,7 @@ def decide(
     """
     from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
 
-    with _reword_errors(), _open_listener() as listener:
+    with _open_listener() as listener:
         decide_settings = DecideSettings(**without_none(**settings))  # ``None`` asks for the default
         function = deciding.plan_decision if dry_run else deciding.decide
         return function([baseline, candidate], prompts, decide_settings, listener, threading.Event())
@@ -191,7 +191,7 @@ def suite(
     from halo_forge.runs.experiments.suite import plan_suite, run_suite
     from halo_forge.runs.experiments.suite_file import read_suite
 
-    with _reword_errors(), _open_listener() as listener:
+    with _open_listener() as listener:
         loaded_suite = replace(read_suite(file).with_outputs(output, html), fresh=fresh, rejudge=rejudge)
         function = plan_suite if dry_run else run_suite
         return function(loaded_suite, listener, threading.Event())
@@ -269,7 +269,7 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
 
 def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
-    with _reword_errors(), _open_listener() as listener:
+    with _open_listener() as listener:
         return call_in_child(task, spec_type(**without_none(**fields)), listener, threading.Event())
 
 
@@ -277,19 +277,19 @@ def _execute_run(resume_hint: str, dry_run: bool, /, **fields: Any) -> Result | 
     if dry_run:
         plan: DryRun = _call_task("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
         return plan
-    with _reword_errors(), _open_listener(resume_hint) as listener:
+    with _open_listener(resume_hint) as listener:
         return execute_in_child(RunSpec(**without_none(**fields)), listener, threading.Event())
 
 
 @contextmanager
 def _open_listener(resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
-    """Yield a listener that displays events, with their messages reworded for Python."""
-    with open_display() as display:
+    """Yield a listener that displays events. Their messages, and the errors of the block, are reworded for Python."""
+    with reword_options_in_errors(_KEYWORDS, _RESUME_HINT), open_display() as display:
 
         def listen(event: Event) -> None:
             match event:
                 case Note(text, alarming):
-                    display(Note(_reworded(text, resume_hint), alarming))
+                    display(Note(options_to_keywords(text, _KEYWORDS, resume_hint), alarming))
                 case Finished(result):  # show the caveats now, because the caller may only print the score
                     for line in lines_of(caveats_of(result)):
                         listen(Note(str(line), alarming=line.severity is Severity.FAULT))
@@ -298,20 +298,6 @@ def _open_listener(resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
                     display(event)
 
         yield listen
-
-
-@contextmanager
-def _reword_errors() -> Iterator[None]:
-    try:
-        yield
-    except HaloForgeError as error:
-        error.args = (_reworded(str(error), _RESUME_HINT),)
-        raise
-
-
-def _reworded(message: str, resume_hint: str) -> str:
-    """A message for the command line, with Python keywords for its options and `resume_hint` for how to resume."""
-    return options_to_keywords(message, _KEYWORDS).replace("run the same command", resume_hint)
 
 
 # How messages name each option in Python: --top-p becomes top_p, and --fresh becomes fresh=True.
