@@ -97,9 +97,7 @@ def _rows(decision: Decision) -> list[tuple[str, ...]]:
 
 def render(decision: Decision) -> RenderableType:
     """The decision for the terminal: its conclusion, the table of interim analyses, and warnings."""
-    table = plain_table(*_COLUMNS)
-    for column in table.columns:
-        column.justify = "right"
+    table = plain_table(*_COLUMNS, right_aligned=range(len(_COLUMNS)))
     for row in _rows(decision):
         table.add_row(*row)
     title = Text(headline(decision), f"bold {_colour(decision)}")

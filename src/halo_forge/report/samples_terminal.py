@@ -70,8 +70,7 @@ def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[R
     if not overview.failed:
         return
     has_endings = any(kind.ending is not None for kind in overview.failed)
-    table = plain_table("not passed", *(["ending"] if has_endings else []), "", "problems")
-    table.columns[-2].justify = "right"
+    table = plain_table("not passed", *(["ending"] if has_endings else []), "", "problems", right_aligned=[-2])
     table.columns[-1].overflow = "fold"
     for (outcome, ending, facts), problems in sorted(overview.failed.items(), key=lambda item: -len(item[1])):
         ids = sorted(set(problems))

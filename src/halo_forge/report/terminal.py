@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from rich.console import Group, RenderableType
 from rich.table import Table
@@ -219,8 +219,7 @@ def _advice(result: Result, caveats: Sequence[Caveat]) -> dict[str, str]:
 
 
 def _endings(agent: AgentCount, advice: Mapping[str, str]) -> Table:
-    table = plain_table("ending", "episodes", "passed", "")
-    table.columns[1].justify = table.columns[2].justify = "right"
+    table = plain_table("ending", "episodes", "passed", "", right_aligned=[1, 2])
     for name, count in agent.endings.items():
         meaning = "; ".join(filter(None, (ENDING_MEANINGS.get(name), advice.get(name))))
         table.add_row(name, str(count.episodes), str(count.passed), meaning)
@@ -264,8 +263,7 @@ def _category_table(result: Result) -> Table:
 
 
 def _outcome_table(result: Result) -> Table:
-    table = plain_table("outcome", "episodes" if is_agent(result) else "samples", "", "")
-    table.columns[1].justify = "right"
+    table = plain_table("outcome", "episodes" if is_agent(result) else "samples", "", "", right_aligned=[1])
     max_count = max(result.outcomes.values(), default=1)
     for outcome, count in ((Outcome(name), count) for name, count in result.outcomes.items()):
         style = OUTCOME_STYLES[outcome]
@@ -321,17 +319,17 @@ def _cost(cost: Cost) -> str:
     return f"{format_dollars(cost.total)} ({each})"
 
 
-def plain_table(*columns: str) -> Table:
-    """A table without borders."""
-    return Table(*columns, box=None, pad_edge=False, padding=(0, 3, 0, 0), header_style="dim")
+def plain_table(*columns: str, right_aligned: Iterable[int] = ()) -> Table:
+    """A table without borders. `right_aligned` has the positions of the columns with numbers."""
+    table = Table(*columns, box=None, pad_edge=False, padding=(0, 3, 0, 0), header_style="dim")
+    for position in right_aligned:
+        table.columns[position].justify = "right"
+    return table
 
 
 def number_table(*columns: str) -> Table:
     """A `plain_table` with names in its first column, and right-aligned numbers in all others."""
-    table = plain_table(*columns)
-    for column in table.columns[1:]:
-        column.justify = "right"
-    return table
+    return plain_table(*columns, right_aligned=range(1, len(columns)))
 
 
 def _hardware_lines(hardware: Hardware) -> Iterator[Text]:

@@ -22,8 +22,7 @@ def run_cache(options: CacheOptions) -> None:
     for name in _parts_to_clear(options.clear or ()):
         if kept_count := sum(not _remove(entry) for entry in _entries(name)):
             note(f"{name}: {pluralise(kept_count, 'entry is', 'entries are')} in use or not yours, and stayed")
-    table = plain_table("part", "size", "entries", "holds")
-    table.columns[1].justify = table.columns[2].justify = "right"
+    table = plain_table("part", "size", "entries", "holds", right_aligned=[1, 2])
     total = 0
     for name, part in PARTS.items():
         entries = _entries(name)

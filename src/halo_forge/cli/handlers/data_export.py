@@ -17,8 +17,7 @@ def run_export(options: DataExportOptions) -> int:
     spec = ExportSpec(**given_options(options, ExportSpec.model_fields))
     export = with_progress(export_data, spec)
     console = print_json(asdict(export) | {"path": export.path and str(export.path)}) if options.as_json else out()
-    table = plain_table("", "problems" if spec.is_of_a_set else "samples", "")
-    table.columns[1].justify = "right"
+    table = plain_table("", "problems" if spec.is_of_a_set else "samples", "", right_aligned=[1])
     for status, counts in (("kept", export.kept), ("dropped", export.dropped)):
         for reason, count in sorted(counts.items(), key=lambda item: -item[1]):
             table.add_row(status, str(count), reason)

@@ -65,8 +65,7 @@ def _suggest_run(name: str) -> None:
 def _show_left_out(new_set: RepositorySet, unit: str) -> None:
     if not new_set.left_out:
         return
-    table = plain_table("left out", f"{unit}s", "for example")
-    table.columns[1].justify = "right"
+    table = plain_table("left out", f"{unit}s", "for example", right_aligned=[1])
     table.columns[2].overflow = "fold"
     for reason, ids in new_set.left_out.items():
         table.add_row(reason, str(len(ids)), ids[0])
