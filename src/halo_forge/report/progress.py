@@ -14,6 +14,7 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
+from halo_forge._util.closing import Closeable
 from halo_forge.errors import pluralise
 from halo_forge.report.console import wrapped
 from halo_forge.report.numbers import format_interval, format_percent, format_seconds
@@ -45,7 +46,7 @@ _RESERVED_LINES = 14  # terminal lines for all but the episodes; a view taller t
 _MAX_ACTIVITIES = 3
 
 
-class Display:
+class Display(Closeable):
     """A `Listener` that writes to a console. Leaving it as a context manager ends its live view."""
 
     def __init__(self, console: Console, show_result: Callable[[Result], None] = lambda result: None) -> None:
@@ -60,10 +61,7 @@ class Display:
         self._waiting_since = 0.0
         self._clock_stop = threading.Event()  # stops the thread that shows the waiting time
 
-    def __enter__(self) -> Display:
-        return self
-
-    def __exit__(self, *_: object) -> None:
+    def close(self) -> None:
         with self._lock:
             self._end_live_view()
 

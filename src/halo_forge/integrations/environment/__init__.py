@@ -92,11 +92,9 @@ class Environment(Closeable, AbstractAsyncContextManager["Environment"]):
             self._opening = (spec, allow_in_process)  # the arguments of `process.open_episodes`
             self._directory = os.getcwd()  # so that a pickled copy resolves relative paths the same way
             remote = self._ensure_process()
-            try:
+            # After Ctrl-C, the process would continue to build or to wait for a cluster.
+            with on_failure(lambda: remote.close(timeout_s=0)):
                 self._description: Description = remote.call("description")
-            except BaseException:  # after Ctrl-C, the process would continue to build or to wait for a cluster
-                remote.close(timeout_s=0)
-                raise
 
     def __getstate__(self) -> dict[str, object]:
         return {name: vars(self)[name] for name in ("_opening", "_directory", "_description")}

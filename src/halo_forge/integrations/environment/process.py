@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
+from halo_forge._util.closing import on_failure
 from halo_forge._util.remote import to_picklable_error
 from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.integrations.environment import EPISODE_OVER, Description
@@ -84,11 +85,8 @@ class Episodes:
                     raise JudgeError(f"{len(self._open_keys)} episodes are open already, and {self._capacity.limit}")
                 self._open_keys.add(key)
             config = self._config
-            try:
+            with on_failure(lambda: self._open_keys.discard(key)):
                 self._host.open(key, state.problem, config.path, config.env, config.command_cpu_s)
-            except BaseException:
-                self._open_keys.discard(key)
-                raise
 
     def run(self, key: int, number: int, command: str) -> tuple[str, bool]:
         """Run a command. Return the observation, and whether the episode is over. `interrupt` takes its `number`."""

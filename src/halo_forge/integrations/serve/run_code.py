@@ -13,7 +13,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, BaseModel, Field
 
-from halo_forge.errors import HaloForgeError, UserError, quote
+from halo_forge.errors import HaloForgeError, UserError, convert_errors, quote
 from halo_forge.integrations.serve.programs import BuildResult, ProgramRunner, ProgramToRun, fetched_files
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import Execution, KilledBy
@@ -107,12 +107,10 @@ def _program_from_request(request: RunCodeRequest) -> ProgramToRun:
     if language is None:
         known = ", ".join(sorted({"nodejs", *Language} - {Language.JAVASCRIPT}))
         raise UserError(f"no language {quote(request.language)} here; there are {known}")
-    try:
+    with convert_errors(ValueError, to=UserError, prefix="a file is not valid Base64"):
         files = tuple(
             (path, base64.b64decode(content)) for path, content in request.files.items() if content is not None
         )
-    except ValueError as error:
-        raise UserError(f"a file is not valid Base64: {error}") from None
     memory_mb = request.memory_limit_MB
     return ProgramToRun(
         language=language,
