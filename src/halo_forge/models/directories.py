@@ -82,11 +82,15 @@ class Checkpoint:
         files = [file for directory in (self.base, *self.adapters) for file in weight_files(directory)]
         return _sha256_of_all(files) if len(files) > 1 else _sha256(files[0])
 
-    def config_sha256(self) -> str:
-        """Hash of a list with a line ``SHA-256 NAME`` for each other file that affects the samples."""
+    def config_files(self) -> list[Path]:
+        """The files besides the weights that affect the samples."""
         directories = filter(None, (self.base, *self.adapters, self.borrowed_tokenizer))
         files = (directory / name for directory in directories for name in _CONFIG_FILES)
-        return _sha256_of_all(file for file in files if file.is_file())
+        return [file for file in files if file.is_file()]
+
+    def config_sha256(self) -> str:
+        """Hash of a list with a line ``SHA-256 NAME`` for each of `config_files`."""
+        return _sha256_of_all(self.config_files())
 
     def stages(self) -> tuple[str, ...]:
         """An id for each stage of the model's training, from the untrained model to this one; empty if not recorded."""

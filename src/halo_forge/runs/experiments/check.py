@@ -142,5 +142,6 @@ def _file_states(spec: RunSpec) -> list[tuple[str, int, int]]:
     with contextlib.suppress(ModelError):  # the run reports it
         weights = resolve(path, fetch=lambda hub_id: Path(os.devnull))  # a base on the hub is not downloaded
         paths.update(file for folder in (weights.base, *weights.adapters) for file in folder.glob("*"))
+        paths.update(weights.config_files())  # the tokenizer may be in another folder
     files = sorted(file for file in paths if file.is_file())
     return [(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files]

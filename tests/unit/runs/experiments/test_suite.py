@@ -367,6 +367,16 @@ def test_weights_outside_of_the_named_path_are_watched(model: str, weights: str)
     assert _file_states(spec(model=model)) != before
 
 
+def test_a_borrowed_tokenizer_is_watched_but_not_the_logs_beside_it() -> None:
+    for file in ("run/checkpoint-5/config.json", "run/tokenizer_config.json"):
+        write_lines(file, [{}])
+    before = _file_states(spec(model="run/checkpoint-5"))
+    write_lines("run/trainer_log.jsonl", [{}])
+    assert _file_states(spec(model="run/checkpoint-5")) == before
+    write_lines("run/tokenizer_config.json", [{"chat_template": "another"}])
+    assert _file_states(spec(model="run/checkpoint-5")) != before
+
+
 def test_cells_whose_names_join_to_one_title_are_all_checked() -> None:
     models = [{"name": name, "model": M} for name in ("a", "a on b")]
     benchmarks = [{"name": name, "prompts": "p.jsonl"} for name in ("c", "b on c")]
