@@ -20,7 +20,7 @@ from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import render
 from halo_forge.results.find import is_unordered
-from halo_forge.results.inspecting import Overview, overview_of, samples_of
+from halo_forge.results.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
@@ -49,8 +49,7 @@ def print_result(result: Result, overview: Overview | None = None) -> None:
 def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) -> None:
     """Print the samples that each result has of one problem."""
     view = ProblemView(is_full=is_full)
-    samples = [(result, samples_of(result, problem_id)) for result in results]  # load first, so errors precede output
-    for position, (result, problem) in enumerate(samples):
+    for position, (result, problem) in enumerate(samples_in(results, problem_id)):
         if position:
             out().print()
         for line in view.lines(result, problem):

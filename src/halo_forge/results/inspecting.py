@@ -96,6 +96,23 @@ class ProblemSamples:
     playing: dict[int, tuple[Step, ...]]
 
 
+class _NoSuchProblem(UserError):
+    """A result does not have the requested problem."""
+
+
+def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result, ProblemSamples]]:
+    """`samples_of` for each result that has the problem. Among several benchmarks or shards, only some do."""
+    found, errors = [], []
+    for result in results:
+        try:
+            found.append((result, samples_of(result, problem_id)))
+        except _NoSuchProblem as error:
+            errors.append(error)
+    if errors and not found:
+        raise errors[0]
+    return found
+
+
 def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
     files = files_of_result(result)
@@ -147,5 +164,5 @@ def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str
 def _no_such_problem(result: Result, problem_id: str, known_ids: list[str]) -> UserError:
     message = f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem"
     if (closest_id := closest(problem_id, known_ids)) is not None:
-        return UserError(f"{message}; did you mean {quote(closest_id)}?")
-    return UserError(f"{message}; its ids look like {quote(known_ids[0])}" if known_ids else message)
+        return _NoSuchProblem(f"{message}; did you mean {quote(closest_id)}?")
+    return _NoSuchProblem(f"{message}; its ids look like {quote(known_ids[0])}" if known_ids else message)

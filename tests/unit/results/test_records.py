@@ -107,6 +107,18 @@ def test_a_run_without_known_ids_is_not_said_to_list_them(result: Result, tmp_pa
         samples_of(result.model_copy(update={"problems": None}), "r")
 
 
+def test_a_problem_is_shown_from_those_results_of_a_folder_that_have_it(
+    result: Result, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with RunStore.open(tmp_path / "other.json", IDENTITY) as store:  # another benchmark, or another shard
+        judge(store, sample(0, "r"), Outcome.WRONG_ANSWER)
+        store.write_result({"pass_at_k": {}, "problems": {"r": COUNTS["q"]}})
+    report_results(ReportOptions(results=[str(tmp_path)], show="q"))
+    assert capsys.readouterr().out.startswith(f"q in {result.path}")
+    with pytest.raises(UserError, match="has no such problem"):
+        report_results(ReportOptions(results=[str(tmp_path)], show="s"))
+
+
 def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Path) -> None:
     with pytest.raises(ResultFileError, match="no result to show"):
         report_results(ReportOptions(results=[str(tmp_path / "x.run.json")], show="p"))
