@@ -85,8 +85,18 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
         loaded.results[first_new:] = _baseline_first(loaded.results[first_new:])
+    loaded.notes.extend(_missed_by_pattern(sources, seen))
     results = _baseline_first(loaded.results) if is_pattern else loaded.results
     return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
+
+
+def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Iterator[str]:
+    """A note for each result such as ``qwen2.5-0.5b``, of whose run ``*.json`` matches only the settings."""
+    paths = (os.fspath(source) for source in sources if not isinstance(source, Result))
+    for run in (files_of_run(path) for path in paths if path.endswith(_RUN_JSON)):
+        if run is not None and run.result.suffix != ".json" and os.path.realpath(run.result) not in seen:
+            why = "because its name does not end in .json"
+            yield f"{quote_path(str(run.result))} is left out, {why}; name it too, or its folder"
 
 
 def _baseline_first(results: list[Result]) -> list[Result]:

@@ -201,6 +201,19 @@ def test_what_a_shell_finds_beside_results_is_passed_over(tmp_path: Path) -> Non
     ]
 
 
+def test_a_pattern_that_misses_a_result_without_the_extension_says_so(tmp_path: Path) -> None:
+    for name in ("a", "qwen2.5"):
+        (tmp_path / f"{name}.run.json").write_text('{"problems": {}}')
+    write_result(tmp_path / "a.json", PAIRS)
+    missed = write_result(tmp_path / "qwen2.5", PAIRS)
+    missed.write_text(json.dumps(json.loads(missed.read_text()), indent=2))
+    matched = sorted(tmp_path.glob("*.json"))
+    assert load_results(matched).notes == [
+        f"{missed} is left out, because its name does not end in .json; name it too, or its folder"
+    ]
+    assert load_results([*matched, missed]).notes == []
+
+
 def test_a_pattern_in_the_folder_of_a_training_skips_its_plan(tmp_path: Path) -> None:
     write_result(tmp_path / "final.json", PAIRS)
     for name in ("final.run.json", "plan.json"):
