@@ -122,6 +122,11 @@ def is_unordered(sources: Sequence[ResultSource]) -> bool:
     return is_one_folder or is_shell_pattern(sources)
 
 
+def is_result_or_samples(path: str) -> bool:
+    """Whether a file is a result, or a run's samples. Neither has the prompts of a problem set or of training data."""
+    return starts_like_result(Path(path)) or (path.endswith(".samples.jsonl") and files_of_run(path) is not None)
+
+
 def unfinished_run(path: str) -> RunFiles | None:
     """The files of the run at `path`, if it is running or was stopped."""
     files = files_of_run(path) or files_of_run(os.path.realpath(path))  # a link, such as "latest.json"

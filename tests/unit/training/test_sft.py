@@ -256,6 +256,19 @@ def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
     assert (tmp_path / "sft.old-1/model.gguf").read_text() == "old"
 
 
+@pytest.mark.parametrize("name", ["qwen2.5", "qwen2.5.samples.jsonl"])
+def test_the_files_of_a_run_are_no_training_data(tmp_path: Path, name: str) -> None:
+    """The samples have a column ``text``, so their answers would be learned without any prompt."""
+    (tmp_path / "qwen2.5").write_text(json.dumps({"total": 1, "passed": 1, "pass_at_k": {}}, indent=2))
+    (tmp_path / "qwen2.5.run.json").write_text('{"problems": {}}')
+    (tmp_path / "qwen2.5.samples.jsonl").write_text('{"problem_id": "a", "index": 0, "text": "echo ok"}\n')
+    spec = SftSpec(model="m", data=tmp_path / name, output=tmp_path / "sft")
+
+    unused: Any = object()
+    with pytest.raises(UserError, match="is the output of a run; write training data with halo-forge data export"):
+        sft._train(spec, unused, Path("m"), unused, ignore, threading.Event())
+
+
 def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
