@@ -285,7 +285,7 @@ def _message(turn: Any) -> Any:
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
         message["role"] = _ROLES.get(role, role)
-    if content is None and message.get("tool_calls"):  # a call needs no text
+    if content is None and (message.get("role") == "assistant" or message.get("tool_calls")):  # as servers send it
         message["content"] = ""
     if isinstance(content, list):
         if any(part.get("type") in ("reasoning", "thinking") for part in as_objects(content)):

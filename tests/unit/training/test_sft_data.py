@@ -339,6 +339,14 @@ def test_the_parquet_of_data_export_is_read_like_its_jsonl(file: Callable[..., s
     assert shown(read("a.parquet")) == shown(read(file(row)))
 
 
+def test_a_conversation_with_a_null_answer_is_left_out(file: Callable[..., str]) -> None:
+    """Servers send null for a refusal, and for an answer that was cut off while the model was thinking."""
+    unanswered = {"messages": [MESSAGE, {"role": "assistant", "content": None}]}
+    data = read_data(file(unanswered, *[PAIR] * 19), CHAT, LONG, threading.Event())
+    assert len(data.examples) == 19
+    assert data.notes[0].startswith("note: 1 row left out, such as a.jsonl:1: 'messages[1].content' is empty")
+
+
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
     assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
@@ -436,8 +444,9 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE]}, "no message is an answer"),
         ({"messages": [{"role": "assistant", "content": "a"}]}, "no message is an answer"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": " "}]}, "'messages[1].content' is empty"),
-        ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is missing"),
-        ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' must be a string"),
+        ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is empty"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' is empty"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": 1}]}, "'messages[1].content' must be a string"),
         ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' must be 'system', 'user',"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1].tool_calls"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "function_call": {}}]}, "'messages[1].function"),
@@ -452,7 +461,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"conversations": "[{'from': 'human', 'value': 'q'}]"}, "'conversations' is a list of messages in Python's"),
         ({**PAIR, "conversation": 7}, "'conversation' must be a list of messages; to use other columns, give --"),
         ({"messages": calling(), "system": "s"}, "'messages[1]' has tool calls, and 'tools' is missing"),
-        ({"messages": [MESSAGE, {"role": "assistant"}], "system": "s"}, "'messages[1].content' is missing"),
+        ({"messages": [MESSAGE, {"role": "user"}], "system": "s"}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
