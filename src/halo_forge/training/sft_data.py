@@ -174,6 +174,8 @@ def as_problem_set(name: str) -> ProblemSet | None:
     if is_known_set(name):
         refuse_test_set("--data", name)
         return load_problems(name)
+    if os.path.isdir(name):  # such as Kattis packages
+        return load_problems(name)
     if not os.path.isfile(name):  # a pipe can be read only once
         return None
 

@@ -681,6 +681,14 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
 
+def test_a_directory_may_be_a_problem_set(file: Callable[..., str]) -> None:
+    Path("set").mkdir()
+    rows = file({"id": "a", "prompt": "Write f.", "solution": "def f(): return 1", "tests": "assert f() == 1"})
+    Path(rows).rename("set/problems.jsonl")
+    problems = as_problem_set("set")
+    assert problems is not None and [problem.id for problem in problems.problems] == ["a"]
+
+
 def test_a_table_of_problems_may_have_capitals_in_its_header(file: Callable[..., str]) -> None:
     assert as_problem_set(file("Prompt,Solution,Tests", "Write f.,def f(): return 1,assert f() == 1")) is not None
 
