@@ -147,6 +147,7 @@ def test_an_unreadable_problem_does_not_add_a_language_to_its_set() -> None:
 
 def test_a_data_set_of_problems_is_known_by_its_name() -> None:
     assert all(map(is_known_set, ("kodcode", "apps@0a1b:train", "mbpp:train", "multipl-e:rs", "composed:9")))
+    assert all(map(is_known_set, ("polyglot:go", "swe-bench-lite", "humaneval-infilling", "livecodebench")))
     assert not any(map(is_known_set, ("answers.jsonl", "owner/answers")))
 
 
