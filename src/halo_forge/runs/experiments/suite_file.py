@@ -77,7 +77,7 @@ class Suite:
         return replace(self, shared=self.shared | given)
 
     def cell(self, model: str, benchmark: str) -> dict[str, Any]:
-        """The settings of one model on one benchmark. The name of a model's entry overrides a shared ``model_name``."""
+        """The settings of one model on one benchmark. Unless a server names the model, its entry does."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
         output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
