@@ -686,7 +686,8 @@ def test_a_directory_may_be_a_problem_set(file: Callable[..., str]) -> None:
     rows = file({"id": "a", "prompt": "Write f.", "solution": "def f(): return 1", "tests": "assert f() == 1"})
     Path(rows).rename("set/problems.jsonl")
     problems = as_problem_set("set")
-    assert problems is not None and [problem.id for problem in problems.problems] == ["a"]
+    assert problems is not None
+    assert [problem.id for problem in problems.problems] == ["a"]
 
 
 def test_a_table_of_problems_may_have_capitals_in_its_header(file: Callable[..., str]) -> None:
