@@ -173,6 +173,8 @@ def _references(
 ) -> Encoded:
     """The examples for a problem set's reference solutions."""
     reject_infilling_problems(problems.problems, "training")
+    if all(problem.is_tree for problem in problems.problems):  # judging would first build their environments
+        raise UserError(f"{problems.name} has only projects, whose references cannot be learned; give other --data")
     if (warning := shown_tests_warning(problems.problems)) is not None:
         listener(Note(warning))
 

@@ -20,13 +20,16 @@ from halo_forge._util.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint, matches
 from halo_forge.training.examples import Example, context_length, load_tokenizer
 from halo_forge.training.exporting.writing import write_rows
+from halo_forge.training.sft import _references
 from halo_forge.training.sft_data import _hub_records, as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
-from halo_forge.types import PromptStyle
+from halo_forge.types import Language, Problem, PromptStyle
+from halo_forge.types.project import Project, Tree
 
 END = 2  # <|im_end|> of the real tokenizer, and of the one here
 LONG = 10_000
@@ -688,6 +691,12 @@ def test_a_directory_may_be_a_problem_set(file: Callable[..., str]) -> None:
     problems = as_problem_set("set")
     assert problems is not None
     assert [problem.id for problem in problems.problems] == ["a"]
+
+
+def test_projects_are_refused_before_their_environments_are_built() -> None:
+    problem = Problem("a", "Fix it.", Language.PYTHON, project=Project(Tree(), editable=(), test="true"))
+    with pytest.raises(HaloForgeError, match="trees has only projects"):
+        _references(ProblemSet("trees", "trees", (problem,)), CHAT, LONG, print, threading.Event())
 
 
 def test_a_table_of_problems_may_have_capitals_in_its_header(file: Callable[..., str]) -> None:
