@@ -20,13 +20,16 @@ from halo_forge._util.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint, matches
 from halo_forge.training.examples import Example, context_length, load_tokenizer
 from halo_forge.training.exporting.writing import write_rows
+from halo_forge.training.sft import _references
 from halo_forge.training.sft_data import _hub_records, as_problem_set, read_data
 from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
-from halo_forge.types import PromptStyle
+from halo_forge.types import Language, Problem, PromptStyle
+from halo_forge.types.project import Project, Tree
 
 END = 2  # <|im_end|> of the real tokenizer, and of the one here
 LONG = 10_000
@@ -339,6 +342,14 @@ def test_the_parquet_of_data_export_is_read_like_its_jsonl(file: Callable[..., s
     assert shown(read("a.parquet")) == shown(read(file(row)))
 
 
+def test_a_conversation_with_a_null_answer_is_left_out(file: Callable[..., str]) -> None:
+    """Servers send null for a refusal, and for an answer that was cut off while the model was thinking."""
+    unanswered = {"messages": [MESSAGE, {"role": "assistant", "content": None}]}
+    data = read_data(file(unanswered, *[PAIR] * 19), CHAT, LONG, threading.Event())
+    assert len(data.examples) == 19
+    assert data.notes[0].startswith("note: 1 row left out, such as a.jsonl:1: 'messages[1].content' is empty")
+
+
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
     assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
@@ -436,8 +447,9 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE]}, "no message is an answer"),
         ({"messages": [{"role": "assistant", "content": "a"}]}, "no message is an answer"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": " "}]}, "'messages[1].content' is empty"),
-        ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is missing"),
-        ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' must be a string"),
+        ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is empty"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' is empty"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": 1}]}, "'messages[1].content' must be a string"),
         ({"messages": [MESSAGE, {"role": "critic", "content": "a"}]}, "'messages[1].role' must be 'system', 'user',"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1].tool_calls"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "function_call": {}}]}, "'messages[1].function"),
@@ -452,7 +464,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"conversations": "[{'from': 'human', 'value': 'q'}]"}, "'conversations' is a list of messages in Python's"),
         ({**PAIR, "conversation": 7}, "'conversation' must be a list of messages; to use other columns, give --"),
         ({"messages": calling(), "system": "s"}, "'messages[1]' has tool calls, and 'tools' is missing"),
-        ({"messages": [MESSAGE, {"role": "assistant"}], "system": "s"}, "'messages[1].content' is missing"),
+        ({"messages": [MESSAGE, {"role": "user"}], "system": "s"}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
@@ -670,6 +682,21 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     for name in ("Output", "target", "Completion", "Code", "gold_sql", "conversation"):
         assert as_problem_set(file({"prompt": "Write f.", name: row["response"], "tests": row["tests"]})) is None
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
+
+
+def test_a_directory_may_be_a_problem_set(file: Callable[..., str]) -> None:
+    Path("set").mkdir()
+    rows = file({"id": "a", "prompt": "Write f.", "solution": "def f(): return 1", "tests": "assert f() == 1"})
+    Path(rows).rename("set/problems.jsonl")
+    problems = as_problem_set("set")
+    assert problems is not None
+    assert [problem.id for problem in problems.problems] == ["a"]
+
+
+def test_projects_are_refused_before_their_environments_are_built() -> None:
+    problem = Problem("a", "Fix it.", Language.PYTHON, project=Project(Tree(), editable=(), test="true"))
+    with pytest.raises(HaloForgeError, match="trees has only projects"):
+        _references(ProblemSet("trees", "trees", (problem,)), CHAT, LONG, print, threading.Event())
 
 
 def test_a_table_of_problems_may_have_capitals_in_its_header(file: Callable[..., str]) -> None:
