@@ -34,8 +34,10 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
 _EXCEPTION = re.compile(
     r"^(?:\S+: |E +)??([\w.]*(?:Error|Exception|StopIteration)(?: \[\w+\])?(?::.*)?)$", re.MULTILINE
 )
-# The line in which Java, Go or Node (below its excerpt of the source) says why it crashed
-_CRASH = re.compile(r'^(?:(?=Exception in thread "|panic: )|[ \t]*\^+\n\n)(\S.*)', re.MULTILINE)
+# The line in which a runtime says why it crashed: Java, Go, PHP and C++ start it so; Node and Rust say where above it
+_CRASH_STARTS = 'Exception in thread "|panic: |[Ff]atal error: |terminate called '
+_CRASH_PLACE = r"[ \t]*\^+\n|thread '.* panicked at .*:"
+_CRASH = re.compile(rf"^(?:(?={_CRASH_STARTS})|(?:{_CRASH_PLACE})\n)(\S.*)", re.MULTILINE)
 _GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
 _HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
@@ -120,9 +122,9 @@ def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
     traceback = detail.partition("Traceback (most recent call last):")[2]  # without what was printed before it
-    crash = _GROUP_MARGIN.sub("", traceback) if detail.startswith("exit status") else ""  # else a test's error is first
-    other_crashes = _CRASH.findall(detail) if detail.startswith("exit status") else []
-    exceptions = _EXCEPTION.findall(crash) or other_crashes or _EXCEPTION.findall(detail)
+    exceptions = _EXCEPTION.findall(detail)
+    if detail.startswith(("exit status", "ended by SIGABRT")):  # else a test's error is first
+        exceptions = _EXCEPTION.findall(_GROUP_MARGIN.sub("", traceback)) or _CRASH.findall(detail) or exceptions
     lines = (line for line in (traceback or detail).splitlines() if not _UNINFORMATIVE_LINE.match(line))
     headings = (match[0] for match in _ERROR_WITH_LIST.finditer(detail))
     return next(chain(exceptions, lines, headings), "").strip()[:_MAX_REASON_CHARS]

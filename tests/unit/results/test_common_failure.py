@@ -97,10 +97,20 @@ def test_one_reason_whatever_the_program(outcome: Outcome, details: list[str], r
         ("Error: bad\n/tmp/main.js:1\nnull.x\n     ^\n\n", "TypeError: Cannot read", "\n    at f (main.js:1:6)"),
         ("Error: bad\n", 'Exception in thread "main" java.lang.IllegalStateException: x', "\n\tat Main.main"),
         ("Error: bad\n", "panic: runtime error: index out of range", "\n\ngoroutine 1 [running]:"),
+        ("debug\n", "fatal error: all goroutines are asleep - deadlock!", "\n\ngoroutine 1 [chan receive]:"),
+        ("debug\n\nthread 'main' (2) panicked at main.rs:1:91:\n", "index out of bounds", "\nnote: run with"),
+        ("debug\n", "Fatal error: Uncaught RuntimeException: x in /tmp/main.php:2", "\nStack trace:"),
     ],
 )
 def test_a_crash_is_found_behind_what_the_program_printed(before: str, reason: str, after: str) -> None:
     failure = found(RUNTIME, f"exit status 1\n{before}{reason}{after}")
+    assert failure is not None
+    assert failure.reason == reason
+
+
+def test_an_uncaught_cpp_exception_is_found_behind_what_the_program_printed() -> None:
+    reason = "terminate called after throwing an instance of 'std::out_of_range'"
+    failure = found(RUNTIME, f"ended by SIGABRT\ndebug\n{reason}\n  what():  vector::_M_range_check")
     assert failure is not None
     assert failure.reason == reason
 
