@@ -121,7 +121,8 @@ def _more(key: str, own_limit: float | None) -> str:
 def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
-    traceback = detail.partition("Traceback (most recent call last):")[2]  # without what was printed before it
+    tracebacks = detail.split("Traceback (most recent call last):")[1:]
+    traceback = tracebacks[-1] if tracebacks else ""  # earlier ones are of errors that the program has handled
     exceptions = _EXCEPTION.findall(detail)
     if detail.startswith(("exit status", "ended by SIGABRT")):  # else a test's error is first
         exceptions = _EXCEPTION.findall(_GROUP_MARGIN.sub("", traceback)) or _CRASH.findall(detail) or exceptions

@@ -53,6 +53,7 @@ def found(
 
 
 RUNTIME, COMPILE, WRONG = Outcome.RUNTIME_ERROR, Outcome.COMPILE_ERROR, Outcome.WRONG_ANSWER
+TRACEBACK = "Traceback (most recent call last):\n  f()\n"
 
 
 @pytest.mark.parametrize(
@@ -100,6 +101,7 @@ def test_one_reason_whatever_the_program(outcome: Outcome, details: list[str], r
         ("debug\n", "fatal error: all goroutines are asleep - deadlock!", "\n\ngoroutine 1 [chan receive]:"),
         ("debug\n\nthread 'main' (2) panicked at main.rs:1:91:\n", "index out of bounds", "\nnote: run with"),
         ("debug\n", "Fatal error: Uncaught RuntimeException: x in /tmp/main.php:2", "\nStack trace:"),
+        (f"{TRACEBACK}ValueError: printed and handled\n{TRACEBACK}", "KeyError: 1", ""),
     ],
 )
 def test_a_crash_is_found_behind_what_the_program_printed(before: str, reason: str, after: str) -> None:
