@@ -25,7 +25,7 @@ _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
-_VALUE = "|".join((r"\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
+_VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
 _ADVISED_OPTION = re.compile(rf"--({'|'.join(_KEYS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
 
 

@@ -20,6 +20,7 @@ from support.rafting import candidate
     ("advice", "expected"),
     [
         ("--repetition-penalty 1.1 ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
+        ("--temperature -1 is out of range", "--teacher-option temperature=-1 is out of range"),
         ("choose a provider with --request-field", "choose a provider with --teacher-option request-field"),
         ("name one: --model http://host/v1#big", "name one: --teacher http://host/v1#big"),
         ("leave --prompt-style chat out", "give a chat model, or --prompt-style completion"),
