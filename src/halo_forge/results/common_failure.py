@@ -125,7 +125,8 @@ def first_reason(detail: str) -> str:
     traceback = tracebacks[-1] if tracebacks else ""  # earlier ones are of errors that the program has handled
     exceptions = _EXCEPTION.findall(detail)
     if detail.startswith(("exit status", "ended by SIGABRT")):  # else a test's error is first
-        exceptions = _EXCEPTION.findall(_GROUP_MARGIN.sub("", traceback)) or _CRASH.findall(detail) or exceptions
+        crash = _GROUP_MARGIN.sub("", traceback)
+        exceptions = _EXCEPTION.findall(crash) if crash else _CRASH.findall(detail) or exceptions
     lines = (line for line in (traceback or detail).splitlines() if not _UNINFORMATIVE_LINE.match(line))
     headings = (match[0] for match in _ERROR_WITH_LIST.finditer(detail))
     return next(chain(exceptions, lines, headings), "").strip()[:_MAX_REASON_CHARS]

@@ -102,6 +102,7 @@ def test_one_reason_whatever_the_program(outcome: Outcome, details: list[str], r
         ("debug\n\nthread 'main' (2) panicked at main.rs:1:91:\n", "index out of bounds", "\nnote: run with"),
         ("debug\n", "Fatal error: Uncaught RuntimeException: x in /tmp/main.php:2", "\nStack trace:"),
         (f"{TRACEBACK}ValueError: printed and handled\n{TRACEBACK}", "KeyError: 1", ""),
+        (f"{TRACEBACK}ValueError: printed and handled\n{TRACEBACK}", "shop.Empty: sold out", ""),
     ],
 )
 def test_a_crash_is_found_behind_what_the_program_printed(before: str, reason: str, after: str) -> None:
