@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-import stat
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 from halo_forge.data.from_repo.history import History
-from halo_forge.errors import UserError, first_few, quote_path
-from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB, parent_directories
+from halo_forge.errors import UserError, convert_errors, first_few, quote_path
+from halo_forge.problems.projects.tree import LEFT_OUT, parent_directories, read_files
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies.installed.python import mapped_directories
 from halo_forge.tasks.function.jobs import is_test
@@ -43,27 +42,22 @@ def read_repository(root: Path, history: History) -> tuple[Tree, list[str]]:
 
     Returns them with notes on the untracked ones, and on those that were left out although the tests may need them.
     """
-    withheld, size = dict[str, list[str]](), 0
-    files, executable = dict[str, bytes](), set[str]()
-    try:
+    withheld: dict[str, list[str]] = {}
+
+    def chosen_paths() -> Iterator[str]:
         for path in _FileWalker(root, history).files(root, is_in_package=False):
-            if (why := _why_withheld(root, path, history)) is not None:
+            if (why := _why_withheld(root, path, history)) is None:
+                yield path
+            else:
                 withheld.setdefault(why, []).append(path)
-                continue
-            files[path] = (root / path).read_bytes()
-            if (root / path).stat().st_mode & stat.S_IXUSR:
-                executable.add(path)
-            size += len(files[path])
-            if len(files) > MAX_FILES or size > MAX_MB * MEBIBYTE:
-                limit = f"{MAX_FILES} files" if len(files) > MAX_FILES else f"{MAX_MB} MB"
-                raise UserError(f"{quote_path(str(root))} has more than {limit}; name the directory of one project")
-    except OSError as error:
-        raise UserError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
+
+    with convert_errors(ValueError, to=UserError):
+        tree = read_files(root, chosen_paths(), advice="name the directory of one project")
 
     notes = [f"files that {why} are not in the set: {_listed(paths)}" for why, paths in withheld.items()]
-    if history.tracked and (untracked := sorted(files.keys() - history.tracked)):
+    if history.tracked and (untracked := sorted(tree.files.keys() - history.tracked)):
         notes.insert(0, f"files that git does not track are in the set: {_listed(untracked)}")
-    return Tree(files, frozenset(executable)), notes
+    return tree, notes
 
 
 def _listed(paths: list[str]) -> str:
