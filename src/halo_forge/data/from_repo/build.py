@@ -122,9 +122,7 @@ def _make_from_functions(
         stored_survey = None if manifest is None else manifest.survey
         for line in (*filter(None, [judge.sandbox.notice]), *file_notes):
             note(line)
-        test_survey = stored_survey or survey(
-            checkout, functions, request.tests, lambda done, total: listener(Counted("tests", done, total))
-        )
+        test_survey = stored_survey or survey(checkout, functions, request.tests, listener)
         for line in test_survey.notes:
             note(line)
         with (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
@@ -18,6 +18,7 @@ from halo_forge.sandbox.base import Command
 from halo_forge.tasks.function.jobs import Checkout, JobReport
 from halo_forge.tasks.function.originals import MANIFEST
 from halo_forge.types import Execution, JSONObject
+from halo_forge.types.events import Counted, Listener
 from halo_forge.verifiers.base import failure
 
 MAX_TESTS = 200  # limits on the tests of one problem: their number, files and total duration
@@ -49,17 +50,12 @@ class Survey(BaseModel):
     failed: dict[str, str] = {}
 
 
-def survey(
-    checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], on_progress: Callable[[int, int], None]
-) -> Survey:
-    """Run the tests in `paths`, or all tests if it is empty. Raises `UserError` if none passes.
-
-    `on_progress` is called with the number of finished tests and the total.
-    """
+def survey(checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], listener: Listener) -> Survey:
+    """Run the tests in `paths`, or all tests if it is empty. Raises `UserError` if none passes."""
     locations = [(item.module.path, item.definition.first, _bare_name(item)) for item in functions]
     limits = checkout.limits(_SUITE_CPU_S, _SUITE_MEMORY_MB)
     command = checkout.command("survey", limits, functions=locations, paths=paths)
-    execution = _run_with_progress(checkout, command, on_progress)
+    execution = _run_with_progress(checkout, command, listener)
 
     report = JobReport.of(execution)
     finished = report.lines_with("test")
@@ -117,7 +113,7 @@ def _tests_and_exceptions(
     return tests, exceptions
 
 
-def _run_with_progress(checkout: Checkout, command: Command, on_progress: Callable[[int, int], None]) -> Execution:
+def _run_with_progress(checkout: Checkout, command: Command, listener: Listener) -> Execution:
     """Run the test command in the sandbox. The JSON lines that it prints become the execution's `result`."""
     reader, writer = os.pipe()
 
@@ -140,7 +136,7 @@ def _run_with_progress(checkout: Checkout, command: Command, on_progress: Callab
                 total = event.get("collected", total)
                 if "test" in event:
                     finished_count += 1
-                on_progress(finished_count, total)
+                listener(Counted("tests", finished_count, total))
         return replace(execution.result(), result=b"".join(lines))
 
 
