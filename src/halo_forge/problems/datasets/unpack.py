@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
 
+from halo_forge.errors import convert_errors
 from halo_forge.problems.datasets.pickles import plain_data
 
 MAX_UNPACKED_BYTES = 512 * 1024 * 1024
@@ -96,14 +97,12 @@ def as_json(value: Any) -> str:
 
 def unpickle(packed: str) -> Any:
     """The text or the plain data in a pickle that is compressed with zlib and encoded in base64."""
-    try:
+    with convert_errors(ValueError, zlib.error, to=Unreadable, prefix="are no zipped pickle of plain data in base64"):
         zipped = base64.b64decode(packed.strip(), validate=True)
         pickled = zlib.decompressobj().decompress(zipped, MAX_UNPACKED_BYTES + 1)
         if len(pickled) > MAX_UNPACKED_BYTES:
             raise ValueError(f"it has more than {MAX_UNPACKED_BYTES // 1024**2} MB")
         return plain_data(pickled, MAX_UNPACKED_BYTES - len(pickled))
-    except (ValueError, zlib.error) as error:
-        raise Unreadable(f"are no zipped pickle of plain data in base64: {error}") from None
 
 
 def to_plain(value: Any, *, keeps_null: bool = False) -> Any:

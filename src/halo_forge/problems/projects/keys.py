@@ -15,7 +15,7 @@ from pydantic import BeforeValidator, Field, WrapValidator
 
 from halo_forge._util.records import Source
 from halo_forge.answers.code_blocks import whole_files
-from halo_forge.errors import closest, quote, quote_path
+from halo_forge.errors import closest, convert_errors, quote, quote_path
 from halo_forge.problems.fields import Characters, ClosedRecord, Text
 from halo_forge.problems.projects.tree import parent_directories, read_tree
 from halo_forge.tasks.dependencies import packages_of
@@ -115,10 +115,8 @@ def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
         if project.text(path) is None:
             raise ValueError(f"{quote(path)} in 'project.dependencies' is no file of the project; check the path")
     project = replace(project, dependencies=declared)
-    try:
+    with convert_errors(DependencyError, to=ValueError, prefix="'project.dependencies'"):
         packages_of(project)
-    except DependencyError as error:
-        raise ValueError(f"'project.dependencies': {error}") from None
     return project
 
 

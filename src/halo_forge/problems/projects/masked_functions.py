@@ -16,7 +16,7 @@ from pydantic import Field
 
 from halo_forge._util.text import indent_of
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.errors import quote
+from halo_forge.errors import convert_errors, quote
 from halo_forge.problems.fields import ClosedRecord, Text
 from halo_forge.problems.projects.keys import TextOrPath
 from halo_forge.types import Problem, SampleForm
@@ -97,11 +97,9 @@ def answer_request(name: str, what: str) -> str:
 
 def source_lines(source: bytes) -> list[str]:
     """A Python file's lines as Python counts them. Raises ValueError if it is not in its declared encoding."""
-    try:
+    with convert_errors(SyntaxError, LookupError, to=ValueError, prefix="a Python file can't be read"):
         encoding, _ = tokenize.detect_encoding(io.BytesIO(source).readline)
         return re.split(r"\r\n|\r|\n", source.decode(encoding))
-    except (SyntaxError, LookupError) as error:
-        raise ValueError(f"a Python file can't be read: {error}") from None
 
 
 def placeholder_for(body: list[str]) -> str:
