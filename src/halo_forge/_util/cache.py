@@ -111,16 +111,14 @@ def cached_directory(
         path.parent.mkdir(parents=True, exist_ok=True)
         _remove_abandoned(path.parent)
         staging = Path(tempfile.mkdtemp(prefix=_INCOMPLETE_PREFIX, dir=path.parent))
+        try:
+            fill(staging)
+            os.rename(staging, path)
+        finally:
+            shutil.rmtree(staging, ignore_errors=True)
     except OSError as error:
-        raise on_error(unwritable_message(path.parent, error)) from error
-    try:
-        fill(staging)
-        os.rename(staging, path)
-    except OSError as error:
-        if not path.is_dir():  # otherwise another process created it first
+        if not os.path.isdir(path):  # otherwise another process created it first
             raise on_error(unwritable_message(path.parent, error)) from error
-    finally:
-        shutil.rmtree(staging, ignore_errors=True)
     return path
 
 
