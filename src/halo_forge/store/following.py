@@ -8,14 +8,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from functools import partial
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, TypeVar
 
-import msgspec
-
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import BUFFER_BYTES, JudgedSample, decode_as, decode_generated, decode_judged
+from halo_forge.store.lines import BUFFER_BYTES, JudgedSample, decode_generated, decode_judged
 from halo_forge.store.steps import StepLine, decode_step
 from halo_forge.types import Sample, SampleKey
 from halo_forge.types.episode import EpisodeProgress, Step
@@ -86,14 +83,6 @@ def line_at(path: Path, offset: int, decode: Callable[[bytes], T]) -> T | None:
         return None
 
 
-class _KeyFields(msgspec.Struct):
-    """The fields that identify a line's sample. Decoding only these is much faster than decoding the whole line."""
-
-    problem_id: str
-    index: int
-    error: str | None = None
-
-
 class _StepSummary(NamedTuple):
     """A step of a running episode: the offset of its latest line, and the episode's totals up to this step."""
 
@@ -145,17 +134,18 @@ class StoreFollower:
             self._generated = Tail(self._files.generated)
             self.waiting.clear()
             self._forget_steps()  # re-read the steps, since those of waiting samples were skipped
-        for offset, line in self._generated.new_lines(partial(decode_as, _KeyFields)):
-            key = line.problem_id, line.index
-            if line.error is None and self._lacks_answer(key):  # a server's error is no answer
+        for offset, line in self._generated.new_lines(decode_generated):
+            key = line.sample.key
+            if line.sample.error is None and self._lacks_answer(key):  # a server's error is no answer
                 self.waiting[key] = offset
                 self._episodes.pop(key, None)
 
     def _read_steps(self) -> None:
         if self._steps.was_replaced():
             self._forget_steps()
-        for offset, line in self._steps.new_lines(self._decode_running_step):
-            self._add_step(offset, line)
+        for offset, line in self._steps.new_lines(decode_step):
+            if self._lacks_answer((line.problem_id, line.index)):
+                self._add_step(offset, line)
 
     def _forget_steps(self) -> None:
         self._steps = Tail(self._files.steps)
@@ -163,10 +153,6 @@ class StoreFollower:
 
     def _lacks_answer(self, key: SampleKey) -> bool:
         return key not in self.judged and key not in self.waiting and self._covers(key)
-
-    def _decode_running_step(self, raw: bytes) -> StepLine | None:
-        line = decode_as(_KeyFields, raw)
-        return decode_step(raw) if self._lacks_answer((line.problem_id, line.index)) else None
 
     def _add_step(self, offset: int, line: StepLine) -> None:
         key = line.problem_id, line.index
