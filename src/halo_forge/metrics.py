@@ -26,6 +26,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
+from functools import lru_cache
 from operator import index
 
 from halo_forge.types import Estimate
@@ -75,6 +76,12 @@ def pass_at_k(n: int, c: int, k: int) -> float:
         return -math.expm1(_log_miss_probability(n, smaller, larger))
     subsets = math.comb(n, smaller)
     return (subsets - math.comb(n - larger, smaller)) / subsets
+
+
+@lru_cache(maxsize=65536)
+def exact_pass_at_k(n: int, c: int, k: int) -> Fraction:
+    """`pass_at_k` as an exact fraction, for counts that are known to be valid."""
+    return 1 - Fraction(math.comb(n - c, k), math.comb(n, k))
 
 
 def pass_hat_k(n: int, c: int, k: int) -> float:
@@ -186,7 +193,7 @@ def mean_of(
         return Estimate(None, None, None, problems, samples)
     values = {pair: metric(*pair, k) for pair in pairs}
     if metric is pass_at_k and max(n for n, _ in pairs) <= _MAX_EXACT_SAMPLES:
-        mean = _exact_mean_pass_at_k(pairs, k)
+        mean = float(sum(times * exact_pass_at_k(*pair, k) for pair, times in pairs.items()) / problems)
     else:
         mean = min(1.0, math.fsum(times * values[pair] for pair, times in pairs.items()) / problems)
     max_size = problems * min(n for n, _ in pairs)
@@ -312,14 +319,6 @@ def _with_wilson_interval(rate: float, variance: float, problems: int, max_size:
         _, unseen_share = wilson_interval(0.0, problems, quantile)
         low, high = min(low, rate * (1 - unseen_share)), max(high, rate + unseen_share * (1 - rate))
     return Estimate(rate, low, high, problems, samples)
-
-
-def _exact_mean_pass_at_k(pairs: Counter[tuple[int, int]], k: int) -> float:
-    """Mean of pass@k, computed with exact fractions and rounded once."""
-    misses: Counter[int] = Counter()  # by n, in units of 1 / C(n, k)
-    for (n, c), times in pairs.items():
-        misses[n] += times * math.comb(n - c, k)
-    return float(1 - sum(Fraction(missed, math.comb(n, k)) for n, missed in misses.items()) / pairs.total())
 
 
 def _miss_probability(n: int, marked: int, k: int) -> float:

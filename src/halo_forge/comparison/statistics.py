@@ -13,13 +13,11 @@ from __future__ import annotations
 import math
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
-from fractions import Fraction
-from functools import lru_cache
 from statistics import fmean
 from typing import TypeVar
 
 from halo_forge.comparison.types import ALPHA, ROUNDING, Method
-from halo_forge.metrics import pass_at_k
+from halo_forge.metrics import exact_pass_at_k, pass_at_k
 
 Counts = Sequence[tuple[int, int]]
 _Number = TypeVar("_Number", int, float)
@@ -161,17 +159,11 @@ def _integer_gaps(a: Counts, b: Counts, k: int) -> list[int] | None:
     """The per-problem differences in pass@k, scaled to the smallest integers; ``None`` if that would take too long."""
     if k > 1 and max(n for n, _ in (*a, *b)) > _MAX_EXACT_SAMPLES:
         return None
-    fractions = [_exact_pass_at_k(*x, k) - _exact_pass_at_k(*y, k) for x, y in zip(a, b, strict=True)]
+    fractions = [exact_pass_at_k(*x, k) - exact_pass_at_k(*y, k) for x, y in zip(a, b, strict=True)]
     common_denominator = math.lcm(*{fraction.denominator for fraction in fractions})
     gaps = [fraction.numerator * (common_denominator // fraction.denominator) for fraction in fractions]
     divisor = math.gcd(*gaps)
     return [gap // divisor for gap in gaps] if divisor else gaps
-
-
-@lru_cache(maxsize=65536)
-def _exact_pass_at_k(n: int, c: int, k: int) -> Fraction:
-    subsets = math.comb(n, k)
-    return Fraction(subsets - math.comb(n - c, k), subsets)
 
 
 def _permutation_test(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> tuple[float, Method]:
