@@ -436,7 +436,7 @@ def _other_language(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _no_main(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.no_main).samples:
-        what = f"{run.share(affected)} did not compile to a program, because there is no main function"
+        what = f"{run.share(affected)} failed because there is no main function"
         advice = "ask for a whole program in the prompt, or give the problem 'tests' whose main calls the function"
         yield _on_samples("no_main", affected, what, advice)
 

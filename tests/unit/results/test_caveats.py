@@ -423,7 +423,9 @@ def test_a_go_package_of_functions_has_no_main() -> None:
 
 def test_java_misses_its_main_only_when_it_starts() -> None:
     detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
-    assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
+    found = result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])
+    assert kinds(found) == [("no_main", 1, 1)]
+    assert found.caveats[0].what == "1 of 1 sample failed because there is no main function"  # it did compile
 
 
 @pytest.mark.parametrize(("module", "is_missing"), [("numpy", True), ("numpy.typo", False)])
