@@ -130,7 +130,7 @@ def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
     if unscored := run.result.unscored:
-        what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes them"
+        what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes such samples"
         what += "" if run.result.missing else _worst_case_suffix(run)
         advice = "their lines in the file of samples say why"
         if reason := run.symptoms.not_judged_reason:

@@ -435,6 +435,11 @@ def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(modul
     assert (("missing_package", 1, 1) in kinds(found)) is is_missing
 
 
+def test_a_single_sample_without_a_verdict_is_not_called_them() -> None:
+    (caveat,) = result([*all_right(), judged(PROBLEMS[0], 2, Outcome.JUDGE_ERROR)]).caveats
+    assert caveat.what.startswith("1 sample could not be judged, and no rate includes such samples (")
+
+
 def test_a_problem_that_is_in_the_rates_is_not_said_to_be_unjudged() -> None:
     detail = "the tests can't be used: ModuleNotFoundError: No module named 'numpy'"
     found = result([judged(PROBLEMS[0], 0, Outcome.JUDGE_ERROR, detail), judged(PROBLEMS[0], 1, Outcome.NO_CODE)])
