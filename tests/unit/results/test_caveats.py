@@ -423,7 +423,9 @@ def test_a_go_package_of_functions_has_no_main() -> None:
 
 def test_java_misses_its_main_only_when_it_starts() -> None:
     detail = "exit status 1\nError: Main method not found in class Main, please define the main method as:"
-    assert kinds(result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])) == [("no_main", 1, 1)]
+    found = result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)])
+    assert kinds(found) == [("no_main", 1, 1)]
+    assert found.caveats[0].what == "1 of 1 sample failed because there is no main function"  # it did compile
 
 
 @pytest.mark.parametrize(("module", "is_missing"), [("numpy", True), ("numpy.typo", False)])
@@ -431,6 +433,11 @@ def test_a_package_is_not_missing_if_the_tests_import_a_part_that_it_lacks(modul
     detail = f"the tests can't be used: ModuleNotFoundError: No module named '{module}'"
     found = result([judged(PROBLEMS[0], 0, Outcome.JUDGE_ERROR, detail)])
     assert (("missing_package", 1, 1) in kinds(found)) is is_missing
+
+
+def test_a_single_sample_without_a_verdict_is_not_called_them() -> None:
+    (caveat,) = result([*all_right(), judged(PROBLEMS[0], 2, Outcome.JUDGE_ERROR)]).caveats
+    assert caveat.what.startswith("1 sample could not be judged, and no rate includes such samples (")
 
 
 def test_a_problem_that_is_in_the_rates_is_not_said_to_be_unjudged() -> None:
