@@ -1,13 +1,11 @@
-"""Releases resources: at the end of a ``with`` block, only if the block fails, or when the process exits."""
+"""Releases resources: at the end of a ``with`` block, or only if the block fails."""
 
 from __future__ import annotations
 
-import gc
-import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import NoReturn, Self
+from typing import Self
 
 
 class Closeable(ABC):
@@ -31,10 +29,3 @@ def on_failure(clean_up: Callable[[], object]) -> Iterator[None]:
     except BaseException:
         clean_up()
         raise
-
-
-def exit_quickly(status: int) -> NoReturn:
-    """Exit without searching all objects for garbage, which takes up to a fifth of a short command's CPU time."""
-    if "torch" not in sys.modules:  # its Triton would print every object that is left as a leak
-        gc.freeze()
-    sys.exit(status)

@@ -25,11 +25,10 @@ def main() -> None:
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, _exit_immediately)
     _open_standard_streams()
-    from halo_forge._util.closing import exit_quickly
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 
     _tolerate_unencodable_output()
-    exit_quickly(run())
+    sys.exit(run())
 
 
 def _exit_immediately(_number: int, _frame: object) -> None:

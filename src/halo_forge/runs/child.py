@@ -18,7 +18,6 @@ from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any
 
-from halo_forge._util.closing import exit_quickly
 from halo_forge._util.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
@@ -186,4 +185,3 @@ def _serve(descriptor: int, task: str) -> None:
 
 if __name__ == "__main__":
     _serve(int(sys.argv[1]), sys.argv[2])
-    exit_quickly(0)

@@ -122,8 +122,7 @@ def test_the_help_of_one_command_imports_neither_the_library_nor_other_commands(
     command = [sys.executable, "-c", program, "benchmark", "run", "--help"]
     modules = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
     packages = {name.split(".")[1] for name in modules if name.startswith("halo_forge.")}
-    assert packages == {"_compat", "_util", "cli", "errors", "version"}
-    assert [name for name in modules if name.startswith("halo_forge._util.")] == ["halo_forge._util.closing"]
+    assert packages == {"_compat", "cli", "errors", "version"}
     of_commands = [name for name in modules if name.startswith(("halo_forge.cli.commands.", "halo_forge.cli.handlers"))]
     assert of_commands == ["halo_forge.cli.commands.benchmark"]
     assert {"rich", "pydantic"}.isdisjoint(modules)
