@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from e2e.warm import warm
+from e2e.warm import FORK_VARIABLES, warm
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
 HANG_S = 400.0  # a command that takes longer hangs; the slowest needs a minute of CPU time, and the machine may be busy
@@ -43,10 +43,13 @@ class CommandLine:
     directory: Path
 
     def __call__(self, *words: str, env: Mapping[str, str] | None = None, timeout: float = HANG_S) -> Answer:
-        """Run a command to its end, in a new process if it has an `env` of its own, and else in a fork (`e2e.warm`)."""
-        if env is None:
+        """Run a command to its end, in a fork (`e2e.warm`).
+
+        It gets a new process instead if `env` is empty, or has a name that is not in `FORK_VARIABLES`.
+        """
+        if env is None or (env and env.keys() <= FORK_VARIABLES):
             command = [str(HALO_FORGE), *words]
-            return Answer(*warm().run(command, self.directory, self.environment(None), timeout))
+            return Answer(*warm().run(command, self.directory, self.environment(env), timeout))
         done = subprocess.run(
             [HALO_FORGE, *words], cwd=self.directory, env=self.environment(env), capture_output=True, text=True,
             timeout=timeout, check=False,

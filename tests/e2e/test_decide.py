@@ -37,13 +37,18 @@ def decide(halo: CommandLine, first: str, second: str, *options: str) -> Answer:
 
 
 def test_a_clear_loss_ends_at_the_first_look_and_compare_allows_for_that(ready: CommandLine) -> None:
-    answer = decide(ready, "good", "poor", "--output", "out")
+    answer = decide(ready, "good", "poor", "--output", "out", "--html", "report.html")
     assert answer.status == 0, answer.err
     assert "poor is worse than good" in answer.out
     assert "after 32 of 960 samples" in answer.out
     sampled = {line["problem_id"] for line in ready.lines("out/poor.samples.jsonl")}
     assert len(sampled) == 32
     assert sampled != {f"p{i}" for i in range(32)}
+
+    assert "report   report.html" in answer.err
+    page = (ready.directory / "report.html").read_text()
+    assert "good" in page
+    assert "poor" in page
 
     look = ready.json("out/decision.json")["decision"]["looks"][0]
     assert ready("benchmark", "compare", "out", "--output", "later.json").status == 0
@@ -137,6 +142,7 @@ def test_nothing_is_decided_if_a_model_fails_on_the_way(ready: CommandLine) -> N
         (("--max-samples", "0"), "--max-samples 0 is out of range"),
         (("--output", "x.json"), "name a folder"),
         (("--model-name", "one"), "give two names"),
+        (("--html", "set.jsonl"), "which is an input"),
     ],
 )
 def test_a_mistake_is_one_line_before_any_sample(ready: CommandLine, options: tuple[str, ...], says: str) -> None:
@@ -144,15 +150,6 @@ def test_a_mistake_is_one_line_before_any_sample(ready: CommandLine, options: tu
     assert answer.status == 2
     assert says in answer.complaint
     assert not (ready.directory / "results").exists()
-
-
-def test_the_report_shows_both_models(ready: CommandLine) -> None:
-    answer = decide(ready, "good", "poor", "--output", "out", "--html", "report.html")
-    assert "report   report.html" in answer.err
-    page = (ready.directory / "report.html").read_text()
-    assert "good" in page
-    assert "poor" in page
-    assert "which is an input" in decide(ready, "good", "poor", "--html", "set.jsonl").complaint
 
 
 def test_too_few_problems_are_named_before_the_first_sample(ready: CommandLine) -> None:
