@@ -186,7 +186,7 @@ def _start_run(runs: socket.socket, module: str, task: str) -> tuple[Child, Conn
 def _serve_runs(runs: socket.socket, command: int, channel: socket.socket) -> None:
     """Fork for every request of `_start_run`, until the process `command` has ended."""
     has_ended = pidfd_open(command)
-    while has_ended not in select.select([runs, has_ended], [], [])[0]:
+    while has_ended not in select.select([runs.fileno(), has_ended], [], [])[0]:
         request, descriptors, _, _ = socket.recv_fds(runs, _LONGEST, 3)
         if os.fork() == 0:
             channel.close()
