@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from e2e.warm import warm
+from e2e.warm import FORK_VARIABLES, warm
 from e2e.warm_torch import torch_server
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
@@ -45,12 +45,15 @@ class CommandLine:
     warm_torch: Mapping[str, str] | None = None
 
     def __call__(self, *words: str, env: Mapping[str, str] | None = None, timeout: float = HANG_S) -> Answer:
-        """Run a command to its end, in a new process if it has an `env` of its own, and else in a fork (`e2e.warm`)."""
+        """Run a command to its end, in a fork (`e2e.warm`).
+
+        It gets a new process instead if `env` is empty, or has a name that is not in `FORK_VARIABLES`.
+        """
         command = [str(HALO_FORGE), *words]
-        if env is None:
-            if self.warm_torch is None:
-                return Answer(*warm().run(command, self.directory, self.environment(None), timeout))
+        if env is None and self.warm_torch is not None:
             command, env = [sys.executable, "-P", "-m", "halo_forge", *words], self.warm_torch
+        elif env is None or (env and env.keys() <= FORK_VARIABLES):
+            return Answer(*warm().run(command, self.directory, self.environment(env), timeout))
         done = subprocess.run(
             command, cwd=self.directory, env=self.environment(env), capture_output=True, text=True,
             timeout=timeout, check=False,

@@ -19,6 +19,11 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+# Neither the interpreter nor an import of `_MODULES` reads these variables, so a fork can have other values.
+FORK_VARIABLES = frozenset({
+    "COLUMNS", "HALO_FORGE_BWRAP", "HALO_FORGE_SANDBOX", "OPENAI_API_KEY", "OPENAI_BASE_URL", "PATH",
+    "PYTEST_CURRENT_TEST", "XDG_CACHE_HOME",
+})  # fmt: skip
 _MODULES = (
     "halo_forge.cli.handlers.benchmark",
     "halo_forge.runs.merge",
@@ -34,6 +39,11 @@ _MODULES = (
     "halo_forge.cli.handlers.decide",
     "halo_forge.cli.handlers.suite",
     "halo_forge.cli.handlers.training",
+    "halo_forge.cli.handlers.data_from_repo",
+    "halo_forge.cli.handlers.doctor",
+    "halo_forge.cli.handlers.report",
+    "halo_forge.models.remote.engine",
+    "httpcore",
 )
 _MODELS = (
     "halo_forge.runs.spec:RunSpec",
@@ -86,7 +96,7 @@ class WarmProcess:
 
 
 def _lasting() -> dict[str, str]:
-    return {name: value for name, value in os.environ.items() if name != "PYTEST_CURRENT_TEST"}
+    return {name: value for name, value in os.environ.items() if name not in FORK_VARIABLES}
 
 
 _running: list[WarmProcess] = []
