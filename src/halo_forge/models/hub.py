@@ -177,6 +177,8 @@ def progress_bar(progress: Callable[[int], None], cancel: threading.Event | None
     """A ``tqdm_class`` for the hub's client that displays nothing, and gives `progress` the bytes so far."""
     from huggingface_hub.utils import tqdm
 
+    furthest = 0  # of all instances; otherwise the progress would jump back and forth between their counts
+
     class Bar(tqdm):  # type: ignore[misc]
         """Each instance keeps its own count, because the client creates one for downloading and one for writing."""
 
@@ -185,9 +187,11 @@ def progress_bar(progress: Callable[[int], None], cancel: threading.Event | None
             self.done: float = earlier_bytes + (settings.get("initial") or 0)
 
         def update(self, n: float | None = 1) -> None:
+            nonlocal furthest
             stop_if_cancelled(cancel)
             self.done += n or 0
-            progress(int(self.done))
+            furthest = max(furthest, int(self.done))
+            progress(furthest)
 
     return Bar
 

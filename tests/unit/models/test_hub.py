@@ -13,7 +13,7 @@ from packaging.version import Version
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.hub import cached, fetch
+from halo_forge.models.hub import cached, fetch, progress_bar
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import EngineRequest, check_request, find_model
 from halo_forge.runs.inputs import download_model
@@ -158,3 +158,13 @@ def complaint() -> str:
         fetch("org/tiny")
     assert "\n" not in str(caught.value)
     return str(caught.value)
+
+
+def test_progress_does_not_go_back_while_writing_lags_behind_downloading() -> None:
+    told: list[int] = []
+    bar = progress_bar(told.append, None, earlier_bytes=1000)
+    downloading, writing = bar(total=100), bar(total=100)
+    downloading.update(60)
+    writing.update(20)
+    writing.update(80)
+    assert told == [1060, 1060, 1100]
