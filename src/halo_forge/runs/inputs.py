@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import tempfile
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -33,7 +32,6 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
-_REPORT_EVERY_S = 0.1  # while a model is downloaded
 _MIN_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
 _WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
@@ -134,16 +132,9 @@ def id_file(ids: Iterable[str]) -> Iterator[str]:
 @contextmanager
 def _download_progress(name: str, total_bytes: int, listener: Listener) -> Iterator[Callable[[int], None]]:
     """Report download progress until the context ends. Call the yielded function with the bytes received so far."""
-    title, reported_at = f"fetching {name} ({format_bytes(total_bytes)})", time.monotonic()
-
-    def report(done: int) -> None:
-        nonlocal reported_at
-        if time.monotonic() - reported_at >= _REPORT_EVERY_S:
-            reported_at = time.monotonic()
-            listener(Waiting(title, done, total_bytes))
-
+    title = f"fetching {name} ({format_bytes(total_bytes)})"
     with waiting(listener, title, total_bytes):
-        yield report
+        yield lambda done: listener(Waiting(title, done, total_bytes))
 
 
 def _built_in_file(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from dataclasses import replace
-from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -96,14 +95,12 @@ def test_a_built_in_model_is_downloaded_with_progress_or_replaced_by_its_fallbac
             report(done, 4)
         return Path(wanted.file)
 
-    ticks = count()
-    monkeypatch.setattr(inputs, "time", SimpleNamespace(monotonic=lambda: 0.06 * next(ticks)))
     monkeypatch.setattr(inputs, "fetch", fetch)
     monkeypatch.setattr(inputs, "cached", lambda wanted: Path("cached") if wanted in in_cache else None)
     events = Events()
     assert download_model(source, events, CANCEL) == replace(source, path=Path(model.file))
     title = f"fetching {model.name} ({round(model.size_bytes / 1e6)} MB)"
-    assert events == [*(Waiting(title, done, model.size_bytes) for done in (0, 2, 4)), Done()]
+    assert events == [*(Waiting(title, done, model.size_bytes) for done in (0, 1, 2, 3, 4)), Done()]
 
     available = {fallback}
     assert download_model(source, events, CANCEL) == ModelSource(
