@@ -76,12 +76,12 @@ class Suite:
         given = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
         return replace(self, shared=self.shared | given)
 
-    def cell(self, model: str, benchmark: str) -> dict[str, Any]:
+    def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of one model on one benchmark. Unless a server names the model, its entry does."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
         output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
-        return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output})
+        return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output}, *overrides)
 
     def is_named_by_server(self, model: str) -> bool:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
@@ -113,10 +113,10 @@ class Suite:
         selected = {"model": model, "prompts": benchmark}  # an option that selects an entry does not override it
         overrides = {key: value for key, value in command_line.items() if not selected.get(key)}
         if model is not None and benchmark is not None:
-            cell = self.cell(model, benchmark)
-            if "shard" in overrides:
+            cell = self.cell(model, benchmark, overrides)
+            if "shard" in overrides and "output" not in overrides:
                 cell["output"] = _shard_output(cell["output"], Shard.parse(overrides["shard"]))
-            return _merge(cell, overrides)
+            return cell
         left_out = _SUITE_KEYS if self.models or self.benchmarks else ()
         shared = {name: value for name, value in self.shared.items() if name not in left_out}
         return _merge(shared, self.benchmarks.get(benchmark or "", {}), self.models.get(model or "", {}), overrides)
@@ -151,13 +151,14 @@ def _selected_entry(
 def _merge(*layers: Mapping[str, Any]) -> dict[str, Any]:
     """Merge settings, later layers winning. ``greedy`` and settings that contradict it override each other."""
     settings: dict[str, Any] = {}
+    overridden: dict[str, Any] = {}  # these apply again if a later layer overrides greedy
     for layer in layers:
         if _parsed(bool, layer.get("greedy")):
-            settings = {name: value for name, value in settings.items() if name not in ("samples", "temperature")}
+            overridden |= {name: settings.pop(name) for name in ("samples", "temperature") if name in settings}
         elif _parsed(int, layer.get("samples")) not in (None, 1) or _parsed(float, layer.get("temperature")):
             settings.pop("greedy", None)
         settings |= layer
-    return settings
+    return settings if _parsed(bool, settings.get("greedy")) else overridden | settings
 
 
 def _parsed(kind: type, value: object) -> object:

@@ -274,3 +274,12 @@ def test_the_alias_of_a_cycle_is_found_in_the_folder_of_the_suite() -> None:
     Path("sub/cycle_1/final_model/config.json").write_text("{}")
     Path("sub/s.toml").write_text('models = ["cycle_1_final"]')
     assert read_suite("sub/s.toml").models == {"cycle_1_final": {"model": "sub/cycle_1_final"}}
+
+
+def test_top_level_sampling_applies_again_if_a_benchmarks_greedy_is_overridden() -> None:
+    models = ["a", {"model": "b", "greedy": False}, {"model": "c", "temperature": 0.6}, {"model": "d", "samples": 3}]
+    benchmarks = [{"prompts": "demo", "greedy": True}]
+    read = read_suite({"samples": 5, "temperature": 0.2, "models": models, "benchmarks": benchmarks})
+    sampling = [(spec.samples_each, spec.sampling_settings().temperature) for spec in read.specs().values()]
+    assert sampling == [(1, 0), (5, 0.2), (5, 0.6), (3, 0.2)]
+    assert read.one_run({"model": "a", "samples": 3})["temperature"] == 0.2
