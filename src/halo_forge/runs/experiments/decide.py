@@ -354,6 +354,9 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
 
 def check_size(problems: Sequence[Problem], settings: DecideSettings) -> None:
     """Raise `TooFewProblems` if `decide` would. It needs no model, so it can run before one is made."""
+    problems = [problem for problem in problems if problem.fault is None]
+    if not problems:
+        raise UserError("no problem can be judged; see why with halo-forge data check")
     looks = plan_looks(len(problems), _max_samples((), settings, ignore))
     groups = {problem.group or problem.id for problem in problems}
     _check_enough_problems(Question.of(settings.require, settings.margin), looks, len(groups), ignore)

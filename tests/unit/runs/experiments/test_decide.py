@@ -30,7 +30,7 @@ from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
-from halo_forge.runs.experiments.decide import _max_samples, decide, plan_decision
+from halo_forge.runs.experiments.decide import _max_samples, check_size, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import half_width, smallest_difference
@@ -729,3 +729,10 @@ def test_a_decision_that_gets_more_problems_keeps_its_token_limit() -> None:
     decided(BAD, SAME, fim_template="qwen", max_samples=1, limit=7)
     decision, _ = decided(BAD, SAME, fim_template="qwen", max_samples=1)
     assert (decision.candidate.total, decision.candidate.setting("sampling", "max_tokens")) == (8, 64)
+
+
+def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -> None:
+    problems = load_problems("p.jsonl").problems
+    check_size(problems, options())
+    with pytest.raises(TooFewProblems, match="with 3 problems"):
+        check_size([*problems[:3], *(replace(one, fault="broken") for one in problems[3:])], options())
