@@ -11,6 +11,7 @@ If a text has several sections of thinking, `split_thinking` returns them as one
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -122,7 +123,9 @@ def split_thinking(sample: Sample) -> tuple[str, str]:
         return sent_apart, text
 
     answer = (answer or "").lstrip("\n")
-    before = text.removesuffix(answer)
+    # The answer also has any text that precedes the thinking.
+    introduction = "" if text.endswith(answer) else os.path.commonprefix([text, answer])  # noqa: RUF071
+    before = text.removesuffix(answer.removeprefix(introduction))
     closed = (marks for marks in thinking.MARKS if marks.end in before)  # a template may have written the opening tag
     marks = thinking.marks_of(text) or next(closed, thinking.THINK)
     thought = before.rpartition(marks.end)[0].split(marks.start, 1)[-1]

@@ -122,3 +122,8 @@ def test_the_line_breaks_after_thinking_that_a_server_sent_apart_are_not_part_of
 def test_a_thought_is_not_joined_to_a_tag_that_ends_with_a_word() -> None:
     gemma = thinking.Marks("<|channel>thought", "<channel|>")
     assert with_thinking(gemma, "", "Let me see.", "a") == "<|channel>thought\nLet me see.<channel|>a"
+
+
+def test_the_thinking_after_an_introduction_does_not_take_in_the_answer() -> None:
+    program = "```python\nprint('</think>')\n```"
+    assert split_thinking(Sample("p", 0, f"Sure.\n<think>Hm.</think>\n{program}")) == ("Hm.", f"Sure.\n{program}")
