@@ -690,3 +690,17 @@ def test_a_teacher_whose_thinking_is_cut_is_advised_its_own_option(tmp_path: Pat
     assert events.alarms[-1].endswith("add --teacher-option think-budget=8192 --fresh")
     (finished,) = events.of(Finished)
     assert finished.result.warnings[0].endswith("allow more with --teacher-option think-budget.")
+
+
+@pytest.mark.parametrize("is_result_cut", [True, False])
+def test_a_selected_cycle_is_resumed_if_its_result_or_its_samples_were_cut(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_result_cut: bool
+) -> None:
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    one = candidate("a", 0)
+    RunFiles.of(result).samples.write_bytes(encode_judged(JudgedSample(one.sample, one.verdict, Times())))
+    text = json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}})
+    result.write_text(text[:20] if is_result_cut else text)
+    result.with_name(NAME).write_text('{"files": {}}')
+    cycles(replace(PLAN, revision=1, cycles=1 if is_result_cut else 2), tmp_path).draw(1)
+    assert len(specs) == 1

@@ -35,7 +35,7 @@ from halo_forge.training.examples import Example, context_length, from_teacher, 
 from halo_forge.training.further_tests import further_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.phases import PhaseRunner, Trainer
+from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
 from halo_forge.training.rounds import Rounds, usable_program
@@ -134,10 +134,11 @@ class Cycles:
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
-        is_selected = _kept_count(cycle_paths) and cycle_paths.samples.exists()
+        is_selected = _kept_count(cycle_paths) and _is_readable(cycle_paths.samples)
         is_needed = not done_marker.is_complete(self.paths.cycle(plan.cycles).root)  # later cycles train on them too
         is_needed |= number == 1 and plan.control is not None and not done_marker.is_complete(self.paths.sham.root)
-        is_lost = is_needed and not files.has_content(RunFiles.of(cycle_paths.samples).samples)
+        has_samples = files.has_content(RunFiles.of(cycle_paths.samples).samples)
+        is_lost = is_needed and not (has_samples and is_complete(cycle_paths.samples, allow_unjudged=True))
         if is_selected and not is_lost and not runner.rejudges_earlier:
             return
 
@@ -297,6 +298,14 @@ class Cycles:
         files.atomic_write(cycle_paths.record, [encode_document(record)])
         records = (cycle_paths.record.name, cycle_paths.examples.name, cycle_paths.selection.name)
         done_marker.mark_complete(cycle_paths.root, [ADAPTER, FINAL_MODEL, *records])
+
+
+def _is_readable(result: Path) -> bool:
+    """Whether a result exists. A copy of the folder may have cut it off."""
+    try:
+        return bool(json.loads(result.read_bytes()))
+    except (OSError, ValueError):
+        return False
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
