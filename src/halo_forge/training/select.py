@@ -61,7 +61,10 @@ _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Modu
 
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
-    """The normalised program of an answer; ``None`` if it contains no code. PHP's ``#`` comments count as code."""
+    """The normalised program of an answer; ``None`` if it contains no code.
+
+    PHP's ``#`` comments count as code, and so may a comment after a JavaScript regular expression with a quote.
+    """
     if sample.form is SampleForm.PATCH:
         return sample.text.strip() or None
     if problem.is_tree:
