@@ -84,6 +84,9 @@ def test_an_export_knows_the_problems_that_a_training_tested(
     link.symlink_to(tmp_path / folder)
     assert sources.count_test_problems(name, problems, link / "final.json") == count
 
+    (tmp_path / "links/latest.json").symlink_to(tmp_path / folder / "final.json")
+    assert sources.count_test_problems(name, problems, tmp_path / "links/latest.json") == count
+
 
 @pytest.mark.parametrize(
     ("prompts", "name", "problem_id", "count"),

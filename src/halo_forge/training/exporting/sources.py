@@ -198,7 +198,7 @@ def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
 
 def _held_out(result: Path, problem_set: ProblemSet) -> set[str]:
     """The test problems of the ``benchmark full`` run in whose directory `result` is."""
-    folder = result.parent.resolve()
+    folder = files_of_result(result).result.parent.resolve()
     if folder.parent == (run := RunPaths(folder.parent.parent)).also and run.plan.exists():
         return {problem.id for problem in problem_set.problems}
 
