@@ -175,6 +175,13 @@ def test_an_export_does_not_blame_a_folder_with_the_name_of_its_set(
         sources._problems_of(measured, ["a"], ExportSpec(sources=["run.json"], output="x.jsonl"), ignore)
 
 
+def test_an_export_searches_the_parent_of_a_folder_above(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "results/data").mkdir(parents=True)
+    (tmp_path / "mine.jsonl").touch()
+    monkeypatch.chdir(tmp_path / "results/data")
+    assert list(sources._files_named("mine", Path("../run.json"))) == ["./../../mine.jsonl"]
+
+
 def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:
     def first_candidate(prompts: str, **problems: str) -> str:
         measured = result(str(tmp_path / "run"), [(1, 1)], {"prompts": prompts, "problems": problems})

@@ -144,7 +144,7 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
 
 def _files_named(name: str, result: Path) -> Iterator[str]:
     """The files and folders that would give a set this name. The set or the result may have moved since the run."""
-    folder = result.absolute().parent
+    folder = Path(os.path.abspath(result)).parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
         for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
             if name in (set_name(path.name), set_name(stem(path.name))):
