@@ -84,6 +84,9 @@ def test_an_export_knows_the_problems_that_a_training_tested(
     link.symlink_to(tmp_path / folder)
     assert sources.count_test_problems(name, problems, link / "final.json") == count
 
+    (tmp_path / "links/latest.json").symlink_to(tmp_path / folder / "final.json")
+    assert sources.count_test_problems(name, problems, tmp_path / "links/latest.json") == count
+
 
 @pytest.mark.parametrize(
     ("prompts", "name", "problem_id", "count"),
@@ -170,6 +173,13 @@ def test_an_export_does_not_blame_a_folder_with_the_name_of_its_set(
     measured = result("results/run", [(1, 1)], {"problems": {"name": "mine"}})
     with pytest.raises(UserError, match=r"found no set mine .*; give the --prompts"):
         sources._problems_of(measured, ["a"], ExportSpec(sources=["run.json"], output="x.jsonl"), ignore)
+
+
+def test_an_export_searches_the_parent_of_a_folder_above(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "results/data").mkdir(parents=True)
+    (tmp_path / "mine.jsonl").touch()
+    monkeypatch.chdir(tmp_path / "results/data")
+    assert list(sources._files_named("mine", Path("../run.json"))) == ["./../../mine.jsonl"]
 
 
 def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:

@@ -144,7 +144,7 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
 
 def _files_named(name: str, result: Path) -> Iterator[str]:
     """The files and folders that would give a set this name. The set or the result may have moved since the run."""
-    folder = result.absolute().parent
+    folder = Path(os.path.abspath(result)).parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
         for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
             if name in (set_name(path.name), set_name(stem(path.name))):
@@ -198,7 +198,7 @@ def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
 
 def _held_out(result: Path, problem_set: ProblemSet) -> set[str]:
     """The test problems of the ``benchmark full`` run in whose directory `result` is."""
-    folder = result.parent.resolve()
+    folder = files_of_result(result).result.parent.resolve()
     if folder.parent == (run := RunPaths(folder.parent.parent)).also and run.plan.exists():
         return {problem.id for problem in problem_set.problems}
 
