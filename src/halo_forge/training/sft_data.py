@@ -288,6 +288,8 @@ class _Reader:
     def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
+        elif is_blank(without_end(self.tokenizer, completion)):
+            raise _UnusableRow("the answer has only an end token; leave the row out")
         elif self._is_in_own_template(prompt, record):
             tokens = self.tokenizer.encode_answer(prompt)
             start = self.tokenizer.encode_messages(QUESTION, self.source.at(record))[0]
@@ -344,7 +346,7 @@ class _Reader:
         for earlier in messages[:-1]:
             if earlier["role"] == "assistant":  # the template adds its end token
                 earlier["content"] = without_end(self.tokenizer, earlier["content"])
-        answers = _answer_positions(system + data.messages, len(system))
+        answers = _answer_positions(self.tokenizer, system + data.messages, len(system))
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record), len(system))
         encoded = encode_conversation(self.tokenizer, conversation)
         if all(map(is_blank, questions)):  # then the system prompt has the task
@@ -357,13 +359,13 @@ def _raw_fingerprint(text: str) -> Fingerprint:
     return Fingerprint.of_text(_TEMPLATE_MARK.sub("\n\n", text))
 
 
-def _answer_positions(messages: list[MessageRecord], added: int) -> list[int]:
+def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord], added: int) -> list[int]:
     answers = [position for position, message in enumerate(messages) if message.role == "assistant" and position > 0]
     if not answers:
         what = "no message is an answer (an assistant message after another one)"
         raise _UnusableRow(f"{what}; add one, or leave the line out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
-        if not (messages[position].content.strip() or messages[position].tool_calls):
+        if is_blank(without_end(tokenizer, messages[position].content)) and not messages[position].tool_calls:
             raise _UnusableRow(f"'messages[{position - added}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

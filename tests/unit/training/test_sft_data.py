@@ -350,6 +350,12 @@ def test_a_conversation_with_a_null_answer_is_left_out(file: Callable[..., str])
     assert data.notes[0].startswith("note: 1 row left out, such as a.jsonl:1: 'messages[1].content' is empty")
 
 
+@pytest.mark.parametrize("row", [{**PAIR, "completion": "|\n"}, {"messages": [TURNS[1], TURNS[2] | {"content": " |"}]}])
+def test_a_chat_answer_with_only_an_end_token_is_left_out(file: Callable[..., str], row: Any) -> None:
+    """Many scripts append the end token to every answer, also to an empty one."""
+    assert shown(read(file(row, *[PAIR] * 19))) == [("[u:q]", "a|")] * 19
+
+
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
     assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
