@@ -364,6 +364,8 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord],
     if not answers:
         what = "no message is an answer (an assistant message after another one)"
         raise _UnusableRow(f"{what}; add one, or leave the line out")
+    if all(is_blank(message.content) for message in messages[: answers[-1]]):
+        raise _UnusableRow("every message before the answer is empty; add a question, or leave the row out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
         if is_blank(without_end(tokenizer, messages[position].content)) and not messages[position].tool_calls:

@@ -356,6 +356,11 @@ def test_a_chat_answer_with_only_an_end_token_is_left_out(file: Callable[..., st
     assert shown(read(file(row, *[PAIR] * 19))) == [("[u:q]", "a|")] * 19
 
 
+def test_a_conversation_without_a_question_is_left_out_like_a_pair(file: Callable[..., str]) -> None:
+    unasked = {"messages": [TURNS[1] | {"content": ""}, TURNS[2]]}
+    assert shown(read(file(unasked, *[PAIR] * 19))) == [("[u:q]", "a|")] * 19
+
+
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
     assert shown(read(file("prompt,completion,text", "q,a,", ",,xy"))) == [("[u:q]", "a|"), ("x", "y|")]
 
