@@ -120,7 +120,7 @@ class Row:
                     raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
                 turns += _turns("user", pair[0]) + _turns("assistant", pair[1])
             return self._conversation(turns)  # a prompt in a template has its system prompt and history already
-        if not as_chat and question != self._cells.get("prompt"):
+        if not as_chat and is_plain and question != self._cells.get("prompt"):
             question += "\n"  # only a `prompt` is written so that its answer can follow at once
         return {"prompt": question, "completion": answer}
 

@@ -112,6 +112,11 @@ def test_a_prompt_is_text_for_a_base_model_and_a_message_for_one_that_chats(file
     assert shown(read(name)) == [("[u:q]", "a|"), ("[u:q]", " b\n|")]
 
 
+def test_a_question_in_a_chat_template_gets_no_line_break(file: Callable[..., str]) -> None:
+    name = file({"instruction": "[INST] q [/INST]", "output": " a"})
+    assert shown(read(name, BASE)) == [("[INST] q [/INST]", " a|")]
+
+
 def test_every_answer_of_a_conversation_is_learnt_with_what_was_said_before(file: Callable[..., str]) -> None:
     greeting = [{"role": "assistant", "content": "hello"}, *TURNS[1:3]]
     name = file({"messages": TURNS, "prompt": "passed over"}, {"messages": greeting})
