@@ -112,6 +112,11 @@ def test_a_prompt_is_text_for_a_base_model_and_a_message_for_one_that_chats(file
     assert shown(read(name)) == [("[u:q]", "a|"), ("[u:q]", " b\n|")]
 
 
+def test_a_question_in_a_chat_template_gets_no_line_break(file: Callable[..., str]) -> None:
+    name = file({"instruction": "[INST] q [/INST]", "output": " a"})
+    assert shown(read(name, BASE)) == [("[INST] q [/INST]", " a|")]
+
+
 def test_every_answer_of_a_conversation_is_learnt_with_what_was_said_before(file: Callable[..., str]) -> None:
     greeting = [{"role": "assistant", "content": "hello"}, *TURNS[1:3]]
     name = file({"messages": TURNS, "prompt": "passed over"}, {"messages": greeting})
@@ -348,6 +353,17 @@ def test_a_conversation_with_a_null_answer_is_left_out(file: Callable[..., str])
     data = read_data(file(unanswered, *[PAIR] * 19), CHAT, LONG, threading.Event())
     assert len(data.examples) == 19
     assert data.notes[0].startswith("note: 1 row left out, such as a.jsonl:1: 'messages[1].content' is empty")
+
+
+@pytest.mark.parametrize("row", [{**PAIR, "completion": "|\n"}, {"messages": [TURNS[1], TURNS[2] | {"content": " |"}]}])
+def test_a_chat_answer_with_only_an_end_token_is_left_out(file: Callable[..., str], row: Any) -> None:
+    """Many scripts append the end token to every answer, also to an empty one."""
+    assert shown(read(file(row, *[PAIR] * 19))) == [("[u:q]", "a|")] * 19
+
+
+def test_a_conversation_without_a_question_is_left_out_like_a_pair(file: Callable[..., str]) -> None:
+    unasked = {"messages": [TURNS[1] | {"content": ""}, TURNS[2]]}
+    assert shown(read(file(unasked, *[PAIR] * 19))) == [("[u:q]", "a|")] * 19
 
 
 def test_a_table_may_have_both_pairs_and_texts(file: Callable[..., str]) -> None:
