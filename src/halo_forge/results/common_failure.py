@@ -36,7 +36,7 @@ _EXCEPTION = re.compile(
 )
 # The line in which a runtime says why it crashed: Java, Go, PHP and C++ start it so; Node and Rust say where above it
 _CRASH_STARTS = 'Exception in thread "|panic: |[Ff]atal error: |terminate called '
-_CRASH_PLACE = r"[ \t]*\^+\n|thread '.* panicked at .*:"
+_CRASH_PLACE = r"[ \t]*\^+\n?|thread '.* panicked at .*:"
 _CRASH = re.compile(rf"^(?:(?={_CRASH_STARTS})|(?:{_CRASH_PLACE})\n)(\S.*)", re.MULTILINE)
 _GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"

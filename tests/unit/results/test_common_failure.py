@@ -96,6 +96,7 @@ def test_one_reason_whatever_the_program(outcome: Outcome, details: list[str], r
     [
         ("node:assert:90\n  throw error;\n  ^\n\n", "AssertionError [ERR_ASSERTION]: not equal:", "\n\n1 !== 2"),
         ("Error: bad\n/tmp/main.js:1\nnull.x\n     ^\n\n", "TypeError: Cannot read", "\n    at f (main.js:1:6)"),
+        ('\n/tmp/main.js:1\nthrow "no input"\n^\n', "no input", "\n(Use `node --trace-uncaught ...` to show where"),
         ("Error: bad\n", 'Exception in thread "main" java.lang.IllegalStateException: x', "\n\tat Main.main"),
         ("Error: bad\n", "panic: runtime error: index out of range", "\n\ngoroutine 1 [running]:"),
         ("debug\n", "fatal error: all goroutines are asleep - deadlock!", "\n\ngoroutine 1 [chan receive]:"),
