@@ -174,7 +174,9 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
     result = run.result
-    estimate_note = "the rate after tries assumes that they pass as often as the others"
+    estimate_note = "the rate after tries assumes that such tries pass as often as the others"
+    if result.pass_after_tries[result.max_tries] is None:
+        estimate_note = "there is no rate after tries without them"
     counts = [(count.n, count.passed_within(result.max_tries)) for count in (result.problems or {}).values()]
     if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"

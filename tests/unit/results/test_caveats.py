@@ -144,6 +144,15 @@ def test_refused_later_tries_are_not_subtracted_from_the_first() -> None:
     assert ("refused_later", 1, 2) in kinds(found)
 
 
+@pytest.mark.parametrize(("retried", "says"), [(0, "there is no rate after tries"), (1, "rate after tries assumes")])
+def test_an_estimate_for_missing_tries_is_claimed_only_if_there_is_one(retried: int, says: str) -> None:
+    first = [judged(problem, 0, Outcome.WRONG_ANSWER) for problem in PROBLEMS[:2]]
+    found = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), first, (1,), {**RUN, "tries": 2}, 2)
+    found = with_tries(found, PROBLEMS, [(2, judged(problem, 0)) for problem in PROBLEMS[:retried]], None)
+    assert (found.pass_after_tries[2] is not None) == bool(retried)
+    assert says in found.caveats[-1].what
+
+
 def test_no_hidden_test_was_shown_if_every_first_try_passed() -> None:
     run = {**RUN, "tries": 2, "feedback": "full"}
     found = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), all_right(), (1,), run, 20)
