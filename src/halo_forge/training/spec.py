@@ -144,7 +144,8 @@ class SftSettings(LoraSettings, frozen=True):
         if bool(self.prompt_columns) != bool(self.answer_columns):
             raise UserError("give both --prompt-columns and --answer-columns, or neither")
         if both := sorted({*self.prompt_columns} & {*self.answer_columns}):
-            raise UserError(f"the column {quote(both[0])} is in the prompt and in the answer; name it only once")
+            advice = "name it only once, or rename a column of whole conversations to 'messages' and name none"
+            raise UserError(f"the column {quote(both[0])} is in the prompt and in the answer; {advice}")
         return self
 
 
