@@ -93,7 +93,7 @@ class Row:
             if not isinstance(messages, list):  # such as the conversation's id
                 raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
             return self._conversation(messages)
-        elif self._cells.keys() & _CONVERSATIONS and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):
+        elif self.names.intersection(_CONVERSATIONS) and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):
             return self._conversation([])  # it is empty
         else:
             answer = self._answer()
@@ -101,6 +101,8 @@ class Row:
             is_asked_in_text = all(line in self._text for line in str(question).splitlines())
             if "text" in self.unread and (question is None or (answer is None and is_asked_in_text)):
                 return {"text": self._take("text")}
+            if "text" in self.names and question is None and answer is None:
+                return {"text": ""}
 
         if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
             question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer

@@ -362,8 +362,15 @@ def test_a_table_may_have_both_pairs_and_conversations(file: Callable[..., str],
 
 @pytest.mark.parametrize("column", ["messages", "conversations", "conversation"])
 def test_an_empty_conversation_is_not_taken_for_a_pair(file: Callable[..., str], column: str) -> None:
-    with pytest.raises(SampleFileError, match="no message is an answer"):
-        read(file({"id": "a", column: []}))
+    for empty in ("[]", "null"):
+        with pytest.raises(SampleFileError, match="no message is an answer"):
+            read(file({"id": "a", column: json.loads(empty)}))
+
+
+@pytest.mark.parametrize("empty", ["", None])
+def test_an_empty_text_is_not_taken_for_a_pair(file: Callable[..., str], empty: str | None) -> None:
+    with pytest.raises(SampleFileError, match="'text' is empty"):
+        read(file({"id": 1, "text": empty}))
 
 
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
