@@ -252,7 +252,7 @@ def test_the_user_can_name_the_columns(file: Callable[..., str]) -> None:
     data = read_data(rows, CHAT, LONG, threading.Event(), Columns(spec.prompt_columns, spec.answer_columns))
     assert shown(data.examples) == [("[u:2026\n\nq]", "a\n\nb|"), ("[u:r]", "c|")]
     assert "not read: 'output'" in data.notes[0]
-    with pytest.raises(HaloForgeError, match="'a' is in the prompt and in the answer; .* to 'messages'"):
+    with pytest.raises(HaloForgeError, match=r"'a' is in the prompt and in the answer; .* to 'messages'"):
         SftSpec(model="m", data="d", prompt_columns="a", answer_columns="A")
 
 
