@@ -257,7 +257,7 @@ def test_the_user_can_name_the_columns(file: Callable[..., str]) -> None:
     data = read_data(rows, CHAT, LONG, threading.Event(), Columns(spec.prompt_columns, spec.answer_columns))
     assert shown(data.examples) == [("[u:2026\n\nq]", "a\n\nb|"), ("[u:r]", "c|")]
     assert "not read: 'output'" in data.notes[0]
-    with pytest.raises(HaloForgeError, match="'a' is in the prompt and in the answer"):
+    with pytest.raises(HaloForgeError, match=r"'a' is in the prompt and in the answer; .* to 'messages'"):
         SftSpec(model="m", data="d", prompt_columns="a", answer_columns="A")
 
 
@@ -378,8 +378,15 @@ def test_a_table_may_have_both_pairs_and_conversations(file: Callable[..., str],
 
 @pytest.mark.parametrize("column", ["messages", "conversations", "conversation"])
 def test_an_empty_conversation_is_not_taken_for_a_pair(file: Callable[..., str], column: str) -> None:
-    with pytest.raises(SampleFileError, match="no message is an answer"):
-        read(file({"id": "a", column: []}))
+    for empty in ("[]", "null"):
+        with pytest.raises(SampleFileError, match="no message is an answer"):
+            read(file({"id": "a", column: json.loads(empty)}))
+
+
+@pytest.mark.parametrize("empty", ["", None])
+def test_an_empty_text_is_not_taken_for_a_pair(file: Callable[..., str], empty: str | None) -> None:
+    with pytest.raises(SampleFileError, match="'text' is empty"):
+        read(file({"id": 1, "text": empty}))
 
 
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
