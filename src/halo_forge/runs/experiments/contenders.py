@@ -22,7 +22,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of, is_about_later_tries
 from halo_forge.results.revisions import has_other_revision, revisions_of
-from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, group_names
+from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
@@ -198,7 +198,8 @@ class StoredResult:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""
         problems = {name: self._drawn_counts(name, samples) for name in map(without_home, ids)}
         counts = [(count.n, count.c) for count in problems.values()]
-        groups = None if self.whole.intervals.groups is None else len(set(group_names(problems, problems)))
+        groups = self.whole.groups_of(problems)
+        rate = mean_pass_at_k(counts, 1, groups)
         run = {key: value for key, value in self.whole.run.items() if key not in ("tries", "feedback")}  # not drawn
         caveats = [caveat for caveat in caveats_of(self.whole) if not is_about_later_tries(caveat)]
         if sum(n for n, _ in counts) < self.whole.samples.total:
@@ -206,9 +207,9 @@ class StoredResult:
         return Result(
             total=len(counts),
             solved=sum(passed > 0 for _, passed in counts),
-            pass_at_k={1: mean_pass_at_k(counts, 1).value},
+            pass_at_k={1: rate.value},
             samples=SampleCount(total=sum(n for n, _ in counts), passed=sum(passed for _, passed in counts)),
-            intervals=Intervals(groups=groups),
+            intervals=Intervals(groups=None if groups is None else len(set(groups)), pass_at_k={1: rate.bounds}),
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,

@@ -583,6 +583,12 @@ def test_a_stored_result_gives_a_random_subset_of_its_samples() -> None:
     assert draws(0) != draws(1)
 
 
+def test_the_part_of_a_stored_result_has_an_interval() -> None:
+    part = stored(result("x", [(1, 1)] * 2 + [(1, 0)] * 6)).result([f"p{i}" for i in range(8)], 1)
+    rate = part.rates["pass@1"]
+    assert (rate.low, rate.value, rate.high) == pytest.approx((0.057, 0.25, 0.649), abs=0.001)
+
+
 def test_a_stored_result_has_to_be_of_these_problems() -> None:
     a, b = load_problems("p.jsonl").problems[:2]
 
