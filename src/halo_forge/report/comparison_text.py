@@ -343,10 +343,8 @@ def energy_cell(energy_wh: float | None) -> Cell:
 def _tokens_cell(row: Row, tokens: int | None) -> Cell:
     if tokens is None:
         return Cell(UNKNOWN)
-    samples = sum(problem.n for problem in (first_try(row.result).problems or {}).values())
-    unit = "a sample"
-    if is_agent(row.result):
-        samples, unit = row.result.total_episodes, "an episode"
+    samples = first_try(row.result).generated_samples
+    unit = "an episode" if is_agent(row.result) else "a sample"
     return Cell(format_count(tokens), f"{tokens / samples:,.0f} {unit}" if samples else "")
 
 

@@ -142,7 +142,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         total=len(tallies),
         passed=sum(tally.first_passed for tally in tallies.values()),
         solved=sum(tally.c > 0 for tally in tallies.values()),
-        tokens=TokenCount(completion=tokens),
+        tokens=TokenCount(completion=tokens, unscored=unscored if tokens else 0),
         unscored=unscored,
         judge_revisions=tuple(sorted(revisions)),
     )

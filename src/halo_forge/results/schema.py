@@ -159,6 +159,8 @@ class TokenCount(_ResultModel):
     """samples that ended, for any reason, before their thinking did and so have no answer"""
     estimated: Count = _omitted_if_empty(0)
     """samples whose tokens, and so their cost, are estimates, because their stream was closed"""
+    unscored: Count = _omitted_if_empty(0)
+    """samples without a verdict whose tokens are in the totals"""
 
 
 class AfterCode(_ResultModel):
@@ -544,6 +546,11 @@ class Result(_ResultModel):
     def total_episodes(self) -> int:
         """The number of episodes that the tokens and the cost cover, which includes those without a verdict."""
         return 0 if self.agent is None else self.agent.episodes + self.unscored - self.agent.not_started
+
+    @property
+    def generated_samples(self) -> int:
+        """The number of samples or episodes that the tokens cover, which includes those without a verdict."""
+        return self.total_episodes or sum(count.n for count in (self.problems or {}).values()) + self.tokens.unscored
 
     @property
     def total_missing(self) -> int:

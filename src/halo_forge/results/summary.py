@@ -87,6 +87,7 @@ class Totals:
     usage: Usage = NO_TOKENS
     truncated: int = 0
     estimated: int = 0
+    unscored_with_tokens: int = 0
     judge_revisions: set[int] = field(default_factory=set)
 
     def add(self, judged: JudgedSample) -> None:
@@ -94,6 +95,8 @@ class Totals:
         self.outcomes[judged.verdict.outcome] += 1
         if judged.verdict.outcome is not Outcome.JUDGE_ERROR:
             self.judge_revisions.add(judged.judge_revision)
+        elif sample.n_tokens:  # nothing is generated for a problem that cannot be judged
+            self.unscored_with_tokens += 1
         self.usage += sample.usage
         self.truncated += sample.finish_reason is FinishReason.LENGTH and Anomaly.CONTEXT_FULL not in anomalies
         self.estimated += Anomaly.TOKENS_ESTIMATED in anomalies
@@ -110,6 +113,7 @@ class Totals:
             thinking=usage.thinking,
             thinking_cut=thinking_cut,
             estimated=self.estimated,
+            unscored=self.unscored_with_tokens,
         )
 
 

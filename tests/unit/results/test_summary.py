@@ -12,8 +12,11 @@ import jsonschema
 import pytest
 from rich.console import Console
 
+from halo_forge.comparison import compare
 from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
+from halo_forge.report.comparison_text import Cell, _tokens_cell
+from halo_forge.report.html.effort import _effort
 from halo_forge.report.terminal import render
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import Summary, summarize
@@ -105,6 +108,16 @@ def test_judge_errors_are_in_no_rate() -> None:
     assert found.problems is not None
     assert list(found.problems) == ["a"]
     assert (found.problems["a"].n, found.problems["a"].c) == (1, 1)
+
+
+def test_tokens_a_sample_are_the_mean_of_all_generated_samples() -> None:
+    problems = [problem(name) for name in "abcd"]
+    never_generated = judged("d", 0, J, n_tokens=0)
+    samples = [judged("a", 0, A), judged("b", 0, W), judged("c", 0, J), never_generated]
+    results = [report(problems, samples), report(problems[:1], [judged("a", 0, A, n_tokens=7)])]
+    comparison = compare(results, force=True)  # on the one problem that they share
+    assert [dict(_effort(row))["tokens a sample"] for row in comparison.rows] == ["10", "7"]
+    assert _tokens_cell(comparison.rows[0], 30) == Cell("30", "10 a sample")
 
 
 def test_nothing_was_judged() -> None:

@@ -18,7 +18,7 @@ from halo_forge.report.numbers import format_seconds, format_significant
 from halo_forge.report.resource_text import model_names, resource_table, score_title
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.schema import Hardware, Result
-from halo_forge.results.tries import AfterTries
+from halo_forge.results.tries import AfterTries, first_try
 
 _BINS = 24
 _AXIS_QUANTILE = 0.99  # share of the values that the axis covers; the last bin has the rest
@@ -77,8 +77,8 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
     yield from _effort_of_agent(result)
     if tokens.completion is not None:
         yield "tokens generated", f"{tokens.completion:,}"
-        if row.samples:
-            yield "tokens a sample", f"{tokens.completion / row.samples:,.0f}"
+        if samples := first_try(result).generated_samples:  # the row covers only the shared problems
+            yield "tokens a sample", f"{tokens.completion / samples:,.0f}"
         for name, number in (
             ("of them thinking", tokens.thinking),
             ("tokens/s", tokens.per_second),
