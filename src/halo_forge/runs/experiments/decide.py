@@ -34,6 +34,7 @@ from halo_forge.results import load_results
 from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
+from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.dry_run import plan_without_engines
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child, judging_identity_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
@@ -348,8 +349,11 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
             listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
     if settings.sampling == "model" and "temperature" not in settings.chosen_sampling():
         return limit  # the temperatures are not known before the models are opened
-    is_greedy = settings.sampling_settings().temperature == 0  # all samples would be the same
-    return 1 if is_greedy else limit
+    sampling = settings.sampling_settings()
+    spec = next((side.spec for side in sides if isinstance(side, SampledModel) and not callable(side.spec.model)), None)
+    if spec is not None and (solver := agent_solver(spec, ignore)) is not None:
+        sampling = solver.sampling(sampling)  # --agent-config may set the temperature
+    return 1 if sampling.temperature == 0 else limit  # at 0, all samples would be the same
 
 
 def check_size(problems: Sequence[Problem], settings: DecideSettings) -> None:

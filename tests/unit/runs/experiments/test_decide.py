@@ -30,7 +30,7 @@ from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
-from halo_forge.runs.experiments.decide import _max_samples, check_size, decide, plan_decision
+from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import half_width, smallest_difference
@@ -416,6 +416,15 @@ def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], mo
 def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
     choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
     assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
+
+
+@pytest.mark.parametrize(("settings", "samples"), [({}, 1), ({"temperature": 0.5}, 2), ({"sampling": "model"}, 2)])
+def test_an_agent_configuration_at_temperature_0_gets_one_sample(settings: dict[str, Any], samples: int) -> None:
+    agent = {"system_template": "Work.", "instance_template": "{{task}} COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"}
+    write_lines("c.yaml", [{"agent": agent, "model": {"model_kwargs": {"temperature": 0}}}])
+    given = options(agent_config="c.yaml", max_steps=3, **settings)
+    design = _prepare([BAD, GOOD], "p.jsonl", given, Events(), threading.Event(), dry_run=True)
+    assert design.looks[-1].samples == samples
 
 
 def test_the_same_model_on_two_servers_is_named_by_their_addresses() -> None:
