@@ -99,17 +99,20 @@ class ProblemSamples:
 class _NoSuchProblem(UserError):
     """A result does not have the requested problem."""
 
+    closest_id: str | None = None
+
 
 def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result, ProblemSamples]]:
     """`samples_of` for each result that has the problem. Among several benchmarks or shards, only some do."""
-    found, errors = [], []
+    found = []
+    errors: dict[str | None, _NoSuchProblem] = {}  # by the id that each suggests
     for result in results:
         try:
             found.append((result, samples_of(result, problem_id)))
         except _NoSuchProblem as error:
-            errors.append(error)
+            errors.setdefault(error.closest_id, error)
     if errors and not found:
-        raise errors[0]
+        raise errors[closest(problem_id, filter(None, errors))]
     return found
 
 
@@ -164,5 +167,7 @@ def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str
 def _no_such_problem(result: Result, problem_id: str, known_ids: list[str]) -> UserError:
     message = f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem"
     if (closest_id := closest(problem_id, known_ids)) is not None:
-        return _NoSuchProblem(f"{message}; did you mean {quote(closest_id)}?")
+        error = _NoSuchProblem(f"{message}; did you mean {quote(closest_id)}?")
+        error.closest_id = closest_id
+        return error
     return _NoSuchProblem(f"{message}; its ids look like {quote(known_ids[0])}" if known_ids else message)

@@ -117,6 +117,9 @@ def test_a_problem_is_shown_from_those_results_of_a_folder_that_have_it(
     assert capsys.readouterr().out.startswith(f"q in {result.path}")
     with pytest.raises(UserError, match="has no such problem"):
         report_results(ReportOptions(results=[str(tmp_path)], show="s"))
+    for name in "qr":  # whichever result comes first
+        with pytest.raises(UserError, match=f"did you mean '{name}'"):
+            report_results(ReportOptions(results=[str(tmp_path)], show=name.upper()))
 
 
 def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Path) -> None:
