@@ -23,6 +23,7 @@ from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.training.raft import execute, preview
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import RaftSpec
+from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore
 
 GB = 10**9
@@ -128,3 +129,14 @@ def test_the_memory_note_has_the_longest_examples_of_one_gpu(
     problems = execute._choose_problems(spec, ignore)
     memory, _ = preview._training_notes(execute._plan(spec, Path(), problems), problems.parts, FIVE_CYCLES)
     assert re.search(expected, memory)
+
+
+@pytest.mark.parametrize(("references", "tokens"), [("none", range(40, 100)), ("unsolved", range(1000, 2000))])
+def test_the_longest_example_has_a_template_and_may_be_a_reference(
+    monkeypatch: pytest.MonkeyPatch, references: Any, tokens: range
+) -> None:
+    monkeypatch.setattr(preview, "context_length", lambda base: 10_000)
+    spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, max_tokens=10, references=references)
+    plan = execute._plan(spec, Path(), execute._choose_problems(spec, ignore))
+    problem = Problem("a", "Add.", Language.PYTHON, solution="x = 1\n" * 800)
+    assert preview._longest_example(plan, [problem]) in tokens

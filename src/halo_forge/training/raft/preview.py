@@ -26,14 +26,14 @@ from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
-from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request
+from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request, estimated_tokens
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.training.done_marker import is_complete
-from halo_forge.training.enums import KeepMerged
+from halo_forge.training.enums import KeepMerged, References
 from halo_forge.training.examples import context_length, load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter, gguf_file
@@ -270,8 +270,10 @@ def _longest_example(plan: Plan, problems: Sequence[Problem]) -> int:
     answer = longest_answer(problems, sampling)
     if plan.teacher is not None:
         answer = max(answer, longest_answer(problems, plan.teacher.settings.sampling_settings()))
+    if plan.rules.references is not References.NONE:  # --max-tokens does not limit those
+        answer = max(answer, *(estimated_tokens(problem.reference_program or "") for problem in problems))
     prompt_bytes = longest_prompt(problems, sampling) + (tries - 1) * feedback.MAX_BYTES
-    return min(prompt_bytes // BYTES_PER_TOKEN + tries * answer, context_length(plan.base))
+    return min(TEMPLATE_TOKENS + prompt_bytes // BYTES_PER_TOKEN + tries * answer, context_length(plan.base))
 
 
 def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> tuple[str, ...]:
