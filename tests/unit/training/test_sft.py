@@ -15,7 +15,7 @@ from halo_forge.errors import Cancelled, ModelError, StoreError, UserError
 from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.directories import model_directory, resolve
 from halo_forge.models.prompt_style import record_style
-from halo_forge.models.registry import ModelSource
+from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.runs import inputs
 from halo_forge.store.ownership import declare
 from halo_forge.training import done_marker, sft
@@ -24,6 +24,7 @@ from halo_forge.training.examples import Example
 from halo_forge.training.outputs import raft_outputs, training_outputs
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import RunPaths
+from halo_forge.training.raft import execute
 from halo_forge.training.sft import (
     SftPaths,
     _identity,
@@ -169,6 +170,17 @@ def test_the_model_that_is_trained_is_never_where_the_new_one_goes(tmp_path: Pat
         with pytest.raises(StoreError, match="which is an input; choose another --output"):
             check(tmp_path / "sft", *resolve(model).directories)
         check(tmp_path / "sft2", *resolve(model).directories)
+
+
+@pytest.mark.parametrize("name", ["cycle_1", "cycle_1_final", "cycle_1/final_model"])
+def test_a_teacher_is_never_where_the_new_models_go(tmp_path: Path, name: str) -> None:
+    paths = RunPaths(tmp_path)
+    paths.plan.write_text(json.dumps(dict.fromkeys(["base", "train", "cycles", "drawn"])))
+    paths.cycle(1).final_model.mkdir(parents=True)
+    (paths.cycle(1).final_model / "config.json").write_text("{}")
+    spec = RaftSpec(model="smollm2-135m", prompts="demo-train", teacher=str(tmp_path / name), fresh=True)
+    with pytest.raises(StoreError, match="which is an input"):
+        execute._declare_files(spec, find_model("smollm2-135m"), paths)
 
 
 def test_data_that_would_be_replaced(tmp_path: Path) -> None:

@@ -26,7 +26,6 @@ from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.inputs import download_model, read_ids, trainable
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
@@ -147,8 +146,9 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
     """Check what the run reads and writes. Returns the path of its HTML report, if it has one."""
-    teacher = None if spec.teacher is None else str(spec.teacher).removeprefix(SCRIPTED)
-    reads = [source.path, teacher, spec.prompts, spec.only, spec.agent_config, spec.agent_program]
+    reads = [source.path, spec.prompts, spec.only, spec.agent_config, spec.agent_program]
+    if (teacher := spec.chosen_teacher()) is not None:
+        reads.append(find_model(teacher.model, teacher.settings.engine).path)
     if isinstance(spec, FullSpec):
         reads += [spec.train_prompts, spec.train_only, *spec.also_test]
     if source.path is not None and missing_download(source) is None and source.path.is_dir():
