@@ -56,10 +56,11 @@ def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
     )
 
 
-def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> int:
+def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), started_at: float | None = None) -> int:
     """Start the run in this directory, or resume it. The directory stays locked until this process ends.
 
-    For ``--fresh``, `earlier_work` is set aside first. Returns the number of earlier sessions.
+    For ``--fresh``, `earlier_work` is set aside first. The session counts from `started_at`, or else from now.
+    Returns the number of earlier sessions.
 
     Raises:
         StoreError: the directory holds a different run, another process uses it, or it is not writable.
@@ -78,7 +79,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = ()) -> i
 
     for part in SPLITS:  # after the plan, which identifies them as ours
         files.atomic_write(paths.ids(part), (f"{name}\n".encode() for name in getattr(plan, part)))
-    _write_sessions(paths, [*sessions, {"started_at": time.time()}])
+    _write_sessions(paths, [*sessions, {"started_at": started_at or time.time()}])
     return len(sessions)
 
 

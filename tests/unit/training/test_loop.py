@@ -553,6 +553,11 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     assert 100 <= session_seconds(place) < 130
 
 
+def test_the_time_of_a_run_includes_its_checks_and_its_trial(tmp_path: Path) -> None:
+    claim(place := RunPaths(tmp_path), PLAN, started_at=1000.0)
+    assert json.loads(place.sessions.read_bytes()) == {"started_at": 1000.0}
+
+
 def test_the_phases_get_the_plans_problems_even_if_a_file_of_ids_was_changed(tmp_path: Path) -> None:
     place = begun(tmp_path, done=0)
     place.ids("test").write_text("a\n")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import threading
+import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
@@ -100,6 +101,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         TrainingError: a training was refused or failed.
         Cancelled: `cancel` was set. Finished work is kept.
     """
+    started_at = time.time()
     problems = _checked_problems(spec, listener, cancel, dry_run=False)
     # Download first: the output path depends on the resolved name.
     source = download_model(find_model(str(spec.model)), listener, cancel)
@@ -116,7 +118,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     exporter = Exporter.of(spec, source, cancel)
 
     setup = Setup(spec, plan, source, paths, problems.parts, problems.others, exporter)
-    summary = _run_cycles(setup, problems.sets[-1], listener, cancel)
+    summary = _run_cycles(setup, problems.sets[-1], started_at, listener, cancel)
 
     chosen_cycle = paths.cycle(summary["chosen_cycle"])
     if exporter is not None:
@@ -244,7 +246,9 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     return spec.model_copy(update=update)
 
 
-def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, cancel: threading.Event) -> JSONObject:
+def _run_cycles(
+    setup: Setup, training_set: ProblemSet, started_at: float, listener: Listener, cancel: threading.Event
+) -> JSONObject:
     """Check that the model can be trained, claim the directory, and run the loop. Returns the summary."""
     spec, plan, source, paths = setup.spec, setup.plan, setup.source, setup.paths
     sampling = student_sampling(plan)
@@ -253,7 +257,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     planned = preview(setup)
     notes = preflight(setup, planned, trainer, listener)
 
-    resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
+    resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else (), started_at)
     to_train = pluralise(len(plan.train), "problem")
     listener(Note(f"{to_train} to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"))
     listener(Planned(planned))
