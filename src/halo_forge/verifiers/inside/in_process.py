@@ -22,10 +22,9 @@ from types import CodeType, FrameType, ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .judging import load_suite, read_payload
-from .names import SOLUTION_MODULE
 from .peer import OtherSideGone, exit_process
 from .record import FILE, Record, frames_of, solution_failure
-from .source import SOLUTION_FILE, UNPARSABLE, compile_solution, encode_prelude
+from .source import SOLUTION_FILE, SOLUTION_MODULE, UNPARSABLE, compile_solution, encode_prelude
 from .suite import CHECK, FIXTURES, AssertionSuite, Suite
 from .tools import Tools
 

@@ -1,19 +1,17 @@
 """Finds the names that a problem's tests use and define, which shows what they need from the solution.
 
 `suite` calls this while it compiles the tests, on the host or in the sandbox. For ``assert add(1, 2) == LIMIT``, the
-free names are ``add`` and ``LIMIT``.
+free names are ``add`` and ``LIMIT``. Like `syntax`, it is imported late, because `ast` is large.
 """
 
 from __future__ import annotations
 
+import ast
 import builtins
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
-if TYPE_CHECKING:
-    import ast
+from .source import SOLUTION_MODULE
 
-SOLUTION_MODULE = "solution"
 # Libraries that tests use without importing them, because the tests were written to be appended to an answer. The list
 # leaves out modules whose state the tests may want to share with the solution (random, os, sys), and modules that have
 # the same name as one of their members.
@@ -25,24 +23,8 @@ _IMPLICIT_LIBRARIES = {
 }
 
 
-class Names:
-    """The names that a problem's tests and other code use and define: four sets, passed in this order.
-
-    Attributes:
-        used: all names that the tests may look up, including attributes and modules.
-        free: the names that the tests use but do not define, other than the built-in ones.
-        bare: the free names that the tests do not import from the solution by name.
-        unfinished: the names that the solution has to write: the entry point, stubs, and the prompt's last definition.
-    """
-
-    def __init__(self, *sets: Iterable[str]) -> None:
-        self.used, self.free, self.bare, self.unfinished = map(frozenset, sets)
-
-
 def free_names(nodes: list[ast.AST]) -> set[str]:
     """The names that code uses but never binds, or imports from the solution. `nodes` are all its syntax nodes."""
-    import ast  # imported late, to keep this large module out of the zygote
-
     read_names: set[str] = set()
     bound_names = set(vars(builtins))
     for node in nodes:
@@ -64,8 +46,6 @@ def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
 
     Otherwise the tests would get these libraries from the answer, which could replace them.
     """
-    import ast
-
     imports = []
     for name in sorted(free & _IMPLICIT_LIBRARIES.keys()):
         uses = sum(isinstance(node, ast.Name) and node.id == name for node in nodes)
@@ -85,7 +65,6 @@ def unfinished_statement(prompt: ast.Module, entry_point: str | None) -> list[as
 
 def stubs(tree: ast.Module) -> Iterator[str]:
     """The names of the functions without a body, and of the classes with such a method."""
-    import ast
 
     def is_stub(node: ast.stmt) -> bool:
         if isinstance(node, ast.ClassDef):
@@ -96,16 +75,12 @@ def stubs(tree: ast.Module) -> Iterator[str]:
 
 
 def _is_abstract(node: ast.ClassDef) -> bool:
-    import ast
-
     decorators = (decorator for member in node.body for decorator in getattr(member, "decorator_list", ()))
     return any("abstractmethod" in ast.dump(decorator) for decorator in decorators)
 
 
 def does_nothing(node: ast.stmt) -> bool:
     """Whether a statement only stands in for a function's body."""
-    import ast
-
     if isinstance(node, ast.Raise):
         return "NotImplemented" in ast.dump(node)
     return isinstance(node, ast.Pass) or (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant))

@@ -11,9 +11,9 @@ from json import dumps
 from typing import TYPE_CHECKING, Any
 
 from .exceptions import MAX_DETAIL_CHARS
-from .names import SOLUTION_MODULE
 from .peer import OtherSideGone
 from .returned import describe_call
+from .source import SOLUTION_MODULE
 from .statements import source_lines, statement_at
 
 if TYPE_CHECKING:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     import ast
 
+SOLUTION_MODULE = "solution"
 SOLUTION_FILE, PREAMBLE_FILE = "solution.py", "preamble.py"
 UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)  # what `compile` raises
 _BYTES_ENCODING = "latin-1"  # to carry bytes as text

@@ -17,12 +17,11 @@ from types import CodeType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from .lending import TESTS_MODULE
-from .names import SOLUTION_MODULE, Names, free_names, missing_imports, stubs, unfinished_statement
 from .peer import OtherSideGone
 from .record import FILE, Record, exception_text
-from .source import PREAMBLE_FILE, prompt_prelude, referenced_names
+from .source import PREAMBLE_FILE, SOLUTION_MODULE, prompt_prelude, referenced_names
 from .tester import SolutionProxies, solution_module
-from .tools import Tools
+from .tools import Names, Tools
 
 if TYPE_CHECKING:
     import ast
@@ -65,6 +64,7 @@ class Suite:
     def _compile(self, payload: dict[str, Any]) -> tuple[Any, ...]:
         import ast  # imported late, to keep this large module out of the zygote
 
+        from .names import free_names, missing_imports, stubs, unfinished_statement
         from .syntax import bound_names, imported_modules, nodes_of, top_level_imports
 
         tree = ast.parse(payload["tests"], FILE)

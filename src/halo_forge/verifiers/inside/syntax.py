@@ -19,7 +19,7 @@ import functools
 from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
-from .names import SOLUTION_MODULE
+from .source import SOLUTION_MODULE
 from .suite import CHECK, ENDED, FAILED
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)

@@ -6,12 +6,26 @@ In the sandbox, the tests' process executes that code itself. So an answer that 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from types import FunctionType
 from typing import Any
 
 from .copies import can_be_copied
-from .names import Names
 from .source import referenced_names
+
+
+class Names:
+    """The names that a problem's tests and other code use and define: four sets, passed in this order.
+
+    Attributes:
+        used: all names that the tests may look up, including attributes and modules.
+        free: the names that the tests use but do not define, other than the built-in ones.
+        bare: the free names that the tests do not import from the solution by name.
+        unfinished: the names that the solution has to write: the entry point, stubs, and the prompt's last definition.
+    """
+
+    def __init__(self, *sets: Iterable[str]) -> None:
+        self.used, self.free, self.bare, self.unfinished = map(frozenset, sets)
 
 
 class Tools:

@@ -76,7 +76,7 @@ class Interpreter:
     @functools.cached_property
     def compiler(self) -> Zygote:
         """The prestarted process that can compile suites, and has unittest. Most solutions need not pay for these."""
-        return self._zygote("syntax", "unittest_suite")
+        return self._zygote("names", "syntax", "unittest_suite")
 
     def command(
         self, arguments: Iterable[str], limits: ResourceLimits, zygote: Zygote | None, payload: bytes | None = None

@@ -14,8 +14,8 @@ from importlib import import_module
 
 from halo_forge._util.lru import LruCache
 from halo_forge.types import Language, Problem, SampleForm
-from halo_forge.verifiers.inside.names import SOLUTION_MODULE, free_names, stubs
-from halo_forge.verifiers.inside.source import UNPARSABLE, prompt_prelude
+from halo_forge.verifiers.inside.names import free_names, stubs
+from halo_forge.verifiers.inside.source import SOLUTION_MODULE, UNPARSABLE, prompt_prelude
 from halo_forge.verifiers.inside.syntax import bound_names, is_test_case, nodes_of
 from halo_forge.verifiers.python.suites import PURE_MODULES, UNSAFE_NAMES, suite_fields
 
