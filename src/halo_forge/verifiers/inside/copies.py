@@ -113,10 +113,13 @@ class Copies:
         self._objects[number], self._numbers[id(value)] = value, number
 
 
-def can_be_copied(kind: type) -> bool:
-    """Whether objects of a class consist only of their attributes, unlike subclasses of list or Exception."""
-    stateless_modules = (kind.__module__, "abc", "typing", "collections.abc")
-    return issubclass(kind, Enum) or all(base.__module__ in stateless_modules for base in kind.__mro__[:-1])
+def can_be_copied(kind: type, is_shared: Callable[[str], bool] = lambda module: False) -> bool:
+    """Whether objects of a class consist only of their attributes, unlike subclasses of list or Exception.
+
+    Its bases may be from its own module, and from the other modules that both processes have (`is_shared`).
+    """
+    modules = {base.__module__ for base in kind.__mro__[:-1]} - {kind.__module__, "abc", "typing", "collections.abc"}
+    return issubclass(kind, Enum) or all(map(is_shared, modules))
 
 
 def _slot_names(kind: type) -> list[str]:

@@ -17,17 +17,15 @@ import inspect
 import os
 import sys
 from collections.abc import Callable, Iterable
-from enum import Enum
 from types import BuiltinFunctionType, FunctionType
 from typing import Any
 
-from .copies import Copies
+from .copies import Copies, can_be_copied
 from .exceptions import library_class
 from .peer import Peer
 from .tester import Tester
 
 _LOAD_OBJECT_NUMBER = 0  # the number under which the answer's process holds `Answerer.load`
-_STATELESS_BASE_MODULES = frozenset({"abc", "typing", "collections.abc"})
 
 
 class ProjectCopies(Copies):
@@ -57,10 +55,7 @@ class ProjectCopies(Copies):
         return _module_file(module).startswith(self._root) and not self.is_of_project(module)
 
     def name_of(self, kind: type) -> str | None:
-        modules = {base.__module__ for base in kind.__mro__[:-1]} - _STATELESS_BASE_MODULES
-        is_copied = self.is_of_project(kind.__module__) and (
-            issubclass(kind, Enum) or all(map(self.is_of_project, modules))
-        )
+        is_copied = self.is_of_project(kind.__module__) and can_be_copied(kind, self.is_of_project)
         return self._import_name(kind) if is_copied else None
 
     def shared_class(self, name: str) -> type | None:
