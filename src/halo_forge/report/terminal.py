@@ -152,8 +152,8 @@ def _protocol(result: Result) -> Iterator[Text]:
 
 
 def _rate_table(result: Result, has_own_ks: bool) -> Table:
-    table = plain_table("metric", "so far" if result.unfinished else "value", _INTERVAL_TITLE, "what it means")
-    table.columns[1].justify = table.columns[2].justify = "right"
+    value_title = "so far" if result.unfinished else "value"
+    table = plain_table("metric", value_title, _INTERVAL_TITLE, "what it means", right_aligned=[1, 2])
     rates = result.rates
     meaning = "the source parses" if result.setting("problems", "languages") == ["python"] else "samples that compile"
     if result.swe_bench is not None:

@@ -130,8 +130,8 @@ def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
 
 
 def _show_findings(audits: Sequence[ProblemAudit]) -> None:
-    table = plain_table("finding", "problems", "for example")
-    table.columns[0].no_wrap, table.columns[1].justify, table.columns[2].overflow = True, "right", "fold"
+    table = plain_table("finding", "problems", "for example", right_aligned=[1])
+    table.columns[0].no_wrap, table.columns[2].overflow = True, "fold"
     for finding, title in _FINDING_TITLES.items():
         if affected := [audit for audit in audits if finding in audit.findings]:
             why = affected[0].findings[finding].partition("\n")[0][:_MAX_EXAMPLE_CHARS]
