@@ -41,8 +41,8 @@ class Tail:
         except FileNotFoundError:
             return True
 
-    def new_lines(self, decode: Callable[[bytes], T | None]) -> Iterator[tuple[int, T]]:
-        """The offset and value of each new line for which `decode` gives one; none if the file `was_replaced`."""
+    def new_lines(self, decode: Callable[[bytes], T]) -> Iterator[tuple[int, T]]:
+        """The offset and value of each new line that is not damaged; none if the file `was_replaced`."""
         try:
             file = self._path.open("rb", BUFFER_BYTES)
         except FileNotFoundError:
@@ -54,7 +54,7 @@ class Tail:
             file.seek(self._offset)
             for raw in file:
                 try:
-                    line = decode(raw)
+                    line: T | None = decode(raw)
                 except ValueError:
                     if not raw.endswith(b"\n"):  # it may still be completed
                         return
