@@ -70,7 +70,7 @@ def test_a_resumed_run_tries_its_export_before_the_remaining_cycles(
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(left, 1))
     monkeypatch.setattr("halo_forge.training.raft.preview._training_notes", lambda *_: ())
     monkeypatch.setattr("halo_forge.training.raft.preview.try_training", lambda *given: tried.append(given[3]))
-    preflight(setup, preview(setup), trainer, ignore)
+    preflight(setup, preview(setup), trainer)
     assert tried == [exporter] * trials
 
 

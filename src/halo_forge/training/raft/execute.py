@@ -251,7 +251,7 @@ def _run_cycles(setup: Setup, training_set: ProblemSet, listener: Listener, canc
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     trainer = Trainer(plan.processes, cancel, listener, spec.hardware_metrics, tokenizer, gguf_file(source))
     planned = preview(setup)
-    notes = preflight(setup, planned, trainer, listener)
+    notes = preflight(setup, planned, trainer)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else ())
     to_train = pluralise(len(plan.train), "problem")

@@ -49,7 +49,7 @@ from halo_forge.training.split import Split
 from halo_forge.training.teacher import for_teacher, teacher_errors
 from halo_forge.training.trial import Trial, check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
-from halo_forge.types.events import Listener, waiting
+from halo_forge.types.events import waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 from halo_forge.verifiers import feedback
 
@@ -228,7 +228,7 @@ def dry_run_preview(setup: Setup) -> DryRun:
     return replace(planned, runs=(with_downloads(first, downloads), *later), notes=notes)
 
 
-def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listener) -> tuple[str, ...]:
+def preflight(setup: Setup, planned: DryRun, trainer: Trainer) -> tuple[str, ...]:
     """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
     plan, paths, parts = setup.plan, setup.paths, setup.parts
     if not setup.spec.fresh and paths.cycle(1).figures.exists():  # the model has been sampled and trained already
@@ -238,7 +238,7 @@ def preflight(setup: Setup, planned: DryRun, trainer: Trainer, listener: Listene
         return _training_notes(plan, parts, disk)
 
     assert trainer.load_tokenizer is not None
-    with waiting(listener, "checking the model"):
+    with waiting(trainer.listener, "checking the model"):
         _checked_student(plan, parts.train, trainer.load_tokenizer)
         disk = setup.checked_disk()
         check_enough_steps(plan)
