@@ -91,7 +91,7 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
     except (FileNotFoundError, NotADirectoryError):
         raise source.invalid(_missing_file_message(path, names, wanted)) from None
     except IsADirectoryError:
-        files = [file for file in _data_files(path) if not _is_of_a_run(file)]
+        files = [file for file in _data_files(path) if not is_of_a_run(file)]
         advice = f"name a file in it, such as {quote_path(files[0])}" if files else f"name {wanted}"
         raise source.invalid(f"a directory; {advice}") from None
     except OSError as error:
@@ -100,7 +100,7 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
         raise source.invalid("not a path; name a file") from None
 
 
-def _is_of_a_run(path: str) -> bool:
+def is_of_a_run(path: str) -> bool:
     """Whether a file is a result such as ``x.json``, or a companion file such as ``x.hardware.jsonl``."""
     return os.path.exists(re.sub(r"(\.run)?\.json$|\.\w+\.jsonl$", "", path) + ".run.json")
 

@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from halo_forge._util.files import is_of_a_run
 from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
@@ -32,7 +32,7 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
     output = Path(spec.output)
     check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, spec.only])
     for name in map(str, spec.sources):
-        if name.endswith(".problems.jsonl") and os.path.isfile(name.removesuffix(".problems.jsonl") + ".run.json"):
+        if name.endswith(".problems.jsonl") and is_of_a_run(name):
             raise UserError(f"{name} is a run's shortened copy of its problems; give its result, or the set itself")
     kept, dropped, problems = Counter[str](), Counter[str](), set[str]()
 
