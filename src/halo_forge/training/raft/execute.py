@@ -255,7 +255,7 @@ def _run_cycles(
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     trainer = Trainer(plan.processes, cancel, listener, spec.hardware_metrics, tokenizer, gguf_file(source))
     planned = preview(setup)
-    notes = preflight(setup, planned, trainer, listener)
+    notes = preflight(setup, planned, trainer)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else (), started_at)
     to_train = pluralise(len(plan.train), "problem")
