@@ -220,7 +220,7 @@ class StoredResult:
 
     def _about_whole(self, caveat: Caveat) -> Caveat:
         """A caveat for a part of the result. Which of the part's samples it concerns is not known."""
-        where = f"in the whole of {quote_path(self.whole.path or self.name)}, "
+        where = f"in the whole of {quote_path(without_home(self.whole.path or self.name))}, "
         return Caveat(caveat.kind, where + caveat.what, caveat.advice) if caveat.samples or caveat.problems else caveat
 
     def _drawn_counts(self, problem_id: str, samples: int) -> ProblemCount:

@@ -751,3 +751,11 @@ def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -
     check_size(problems, options())
     with pytest.raises(TooFewProblems, match="with 3 problems"):
         check_size([*problems[:3], *(replace(one, fault="broken") for one in problems[3:])], options())
+
+
+def test_the_caveats_of_a_part_do_not_show_the_home_directory(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(model=BAD)
+    monkeypatch.setenv("HOME", os.getcwd())
+    part = StoredResult("bad", load_results([os.path.abspath("r.json")]).results[0], Path("x.json"), 0).result(IDS, 1)
+    assert part.warnings[0].startswith("in the whole of ~/r.json, ")
+    assert os.getcwd() not in part.model_dump_json()
