@@ -125,7 +125,9 @@ class AmdGpu:
         if self.smi is None:
             try_read.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is missing or unusable"
         else:
-            power_w = try_read("power_w", self.smi.power_w) if power_w is None else power_w
+            if power_w is None:
+                del try_read.faults["power_w"]  # it is no reason for a gap, since amdsmi stands in for sysfs
+                power_w = try_read("power_w", self.smi.power_w)
             energy_j = try_read("energy_j", self.smi.energy_j)
         return Reading(
             energy_j=energy_j,

@@ -346,3 +346,13 @@ def test_every_probe_finds_something_here_or_says_why_not() -> None:
     assert found.isdisjoint(collector.missing)
     assert found | set(collector.missing) == set(DeviceKind)
     assert all(collector.missing.values())
+
+
+def test_a_missing_power_file_is_not_blamed_if_amdsmi_has_the_power(strix: Path) -> None:
+    shutil.rmtree(strix / CARD / "hwmon")
+    smi = RecordedSmi({"current_socket_power": 70}, step=0)
+    session = looked_at(amd_gpus(strix, lambda address: smi_at(smi, address)), [0, 1, 500, 501])
+    hardware = summarize_hardware([session], PhaseSpans({}, {}), tokens=1, solved=1)
+    assert hardware is not None
+    assert "too far apart" in hardware.reasons["gpu_energy_wh"]
+    assert "power1" not in hardware.reasons["gpu_energy_wh"]
