@@ -153,7 +153,9 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
     if expected == actual:
         has_other_case = case.expected_output.split() != verdict.stdout.split()
         is_case_sensitive = (case.comparison or problem.comparison).case_sensitive
-        what = "upper and lower case" if has_other_case and is_case_sensitive else "white space"
+        has_other_space = case.expected_output.casefold().rstrip() != verdict.stdout.casefold().rstrip()
+        with_case = "upper and lower case, and white space" if has_other_space else "upper and lower case"
+        what = with_case if has_other_case and is_case_sensitive else "white space"
         yield f"the output is right but for {what}", "say in the prompt how to write it, or correct what is expected"
     elif expected in (actual[: len(expected)], actual[-len(expected) :]):  # the output starts or ends with it
         yield "the output has more in it than is expected", "say in the prompt that nothing else is to be printed"

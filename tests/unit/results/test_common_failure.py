@@ -247,3 +247,8 @@ def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) 
     common = found(RUNTIME, start + one)
     assert common is not None
     assert common.reason.endswith(one)
+
+
+def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> None:
+    assert "upper and lower case, and white space" in str(found(WRONG, stdout="total\n{n}"))
+    assert "white space" not in str(found(WRONG, stdout="total {n} \n\n")), "these spaces do not count"
