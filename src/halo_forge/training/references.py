@@ -5,17 +5,20 @@ from __future__ import annotations
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_program
 from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompting import truncate_at_stop
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.shown_tests import looks_up_tests
 from halo_forge.results.raft_run import REFERENCE_CYCLE
 from halo_forge.runs.judging import open_judging
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.solvers.prompts import stop_sequences
 from halo_forge.training.select import TrainingCandidate
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Listener, Note, ignore, waiting
@@ -74,6 +77,9 @@ def passing_references(
                 return "not judged"
             if (answer := as_answer(problem, tokenizer)) is None:
                 return "missing" if problem.solution is None else "not in the form of an answer"
+            stops = stop_sequences(problem, tokenizer.settings, tokenizer.style)
+            if (cut := truncate_at_stop(answer.text, stops)) is not None:
+                answer = replace(answer, text=cut)  # a sampled answer ends there too, and may then lack a helper
             if looks_up_tests(problem, answer.text):
                 return "with the tests' values"
             verdict = judge(judging.verifier, problem, answer)

@@ -15,7 +15,7 @@ import pytest
 from halo_forge.answers.extract import extract_program
 from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.problems import load_problems
+from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.runs.learned import learned_at, learned_caveats, record_learned
 from halo_forge.runs.spec import JudgingSettings
@@ -232,3 +232,20 @@ def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
     tokenizer: Any = None  # no answer is written
     assert passing_references(broken, tokenizer, JudgingSettings(workers=1), events.append, threading.Event()) == []
     assert events[-1].text == "0 references can be learned; left out: 1 not judged"
+
+
+@pytest.mark.slow
+def test_a_base_models_reference_ends_where_sampling_would_stop() -> None:
+    bodies = {
+        "needs its helper": "    return g()\n\ndef g():\n    return 1\n",
+        "has a demo": "    return 1\n\nprint(f())\n",
+    }
+    base = Problem("", "def f():\n", Language.PYTHON, tests="assert f() == 1", prompt_is_code=True)
+    problems = tuple(
+        replace(base, id=name, solution=body, solution_form=SampleForm.COMPLETION) for name, body in bodies.items()
+    )
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
+    kept = passing_references(
+        ProblemSet("set", "set", problems), tokenizer, JudgingSettings(workers=1), ignore, threading.Event()
+    )
+    assert [(one.sample.problem_id, one.sample.text) for one in kept] == [("has a demo", "    return 1\n")]
