@@ -181,6 +181,8 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"instruction": "q", "input": "i", "output": "a", "prompt": "q i a"}, [("[u:q\n\ni]", "a|")]),
         ({"Instruction": "q", "Input": "", "Response": "a", "text": "q a"}, [("[u:q]", "a|")]),
         ({"prompt": "q", "response": "a", "system": "s"}, [("[s:s][u:q]", "a|")]),
+        ({"prompt": "q", "context": "c", "response": "a"}, [("[u:q\n\nc]", "a|")]),
+        ({"prompt": "q", "context": "c", "completion": "a"}, [("[u:q]", "a|")]),
         ({"input": "q", "output": "so: a", "solution": "a"}, [("[u:q]", "so: a|")]),
         ({"question": "q", "answer": 0}, [("[u:q]", "0|")]),
         ({"prompt": "q", "response": 1.5}, [("[u:q]", "1.5|")]),
