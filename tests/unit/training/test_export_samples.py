@@ -133,6 +133,9 @@ def test_an_exported_body_means_what_it_meant_to_the_judge(body: str, line: str)
         (Language.CPP, "int one() {\n", "  return 1;\n}<|endoftext|>", "  return 1;\n}"),
         (Language.JAVA, "class P {\n  int one() {\n", "    return 1;", "    return 1;\n}\n}"),
         (Language.BASH, "one() {\n", "  echo ${#1}", "  echo ${#1}\n}"),
+        (Language.BASH, "one() {\n", '  echo "}"', '  echo "}"\n}'),
+        (Language.CPP, "int one() {\n", "  if (x > 1'000) {\n  }", "  if (x > 1'000) {\n  }\n}"),
+        (Language.JAVASCRIPT, "function one() {\n", "  return /[{]/;", "  return /[{]/;\n}"),
     ],
 )
 def test_a_completion_becomes_a_whole_program(language: Language, prompt: str, completion: str, ending: str) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import json
+import re
 import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -26,6 +27,11 @@ from halo_forge.training.examples import ignores_special_tokens, split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
+from halo_forge.verifiers.joining.braces import C_FAMILY, JAVASCRIPT
+
+# The judge's lexers know digit separators and regular expressions, which mislead `without_literals`.
+_LEXERS = {Language.CPP: C_FAMILY, Language.JAVASCRIPT: JAVASCRIPT, Language.TYPESCRIPT: JAVASCRIPT}
+_DOUBLE_QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"', re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +148,9 @@ def _completed_program(problem: Problem, completion: str) -> str:
 
 
 def _open_braces(code: str, language: Language) -> int:
-    masked = without_literals(code, language)
+    if language in _LEXERS:
+        return _LEXERS[language].depth(code)
+    masked = _DOUBLE_QUOTED.sub("", without_literals(code, language))  # bash's are left in
     return masked.count("{") - masked.count("}")
 
 
