@@ -155,3 +155,9 @@ def test_a_method_whose_tests_have_their_own_class_gets_the_end_of_its_class(com
     prompt = "class P {\n  int one() {\n"
     problem = Problem("p", prompt, Language.JAVA, tests="class Main {}\n", prompt_is_code=True)
     assert written(problem, completion, SampleForm.COMPLETION) == f"```java\n{prompt}{ending}\n```"
+
+
+def test_a_brace_that_the_model_forgot_stays_missing() -> None:
+    problem = Problem("p", "int one() {\n", Language.CPP, tests="}\n", prompt_is_code=True)
+    completion = "  if (true) {\n    return 1;"
+    assert written(problem, completion, SampleForm.COMPLETION) == f"```cpp\n{problem.prompt}{completion}\n}}\n```"

@@ -141,9 +141,10 @@ def _completed_program(problem: Problem, completion: str) -> str:
     program = problem.program_of(code)
     unclosed = _open_braces(program, problem.language)
     # A completion ends with its function, so its class is still open. MultiPL-E's tests close the function too.
-    is_function_closed = problem.tests is not None and unclosed < _open_braces(problem.prompt, problem.language)
+    opened_by_prompt = _open_braces(problem.prompt, problem.language)
+    is_function_closed = problem.tests is not None and unclosed < opened_by_prompt
     if is_function_closed or str(problem.tests).lstrip().startswith("}"):
-        return program.rstrip() + "\n}" * unclosed
+        return program.rstrip() + "\n}" * min(unclosed, opened_by_prompt or 1)  # not those that the model forgot
     return program
 
 
