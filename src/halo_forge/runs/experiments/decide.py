@@ -31,6 +31,7 @@ from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
 from halo_forge.report.numbers import format_points
 from halo_forge.results import load_results
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
@@ -263,7 +264,7 @@ def _stored_result(model: Any) -> Result | None:
         return model
     path = os.path.expanduser(model) if isinstance(model, str | os.PathLike) else ""
     is_result = path.endswith(".json") and not path.startswith((SCRIPTED, "@")) and not is_url(path)
-    if not is_result:
+    if not (is_result or starts_like_result(Path(path))):  # a result such as qwen2.5 has no .json
         return None
     results = load_results([path]).results
     if len(results) != 1:

@@ -751,3 +751,8 @@ def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -
     check_size(problems, options())
     with pytest.raises(TooFewProblems, match="with 3 problems"):
         check_size([*problems[:3], *(replace(one, fault="broken") for one in problems[3:])], options())
+
+
+def test_a_stored_baseline_needs_no_extension() -> None:
+    run(model=BAD, samples=1, output="qwen2.5")
+    assert decided("qwen2.5", GOOD)[0].finding is Conclusion.BETTER
