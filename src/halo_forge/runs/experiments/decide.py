@@ -34,7 +34,7 @@ from halo_forge.results import load_results
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
-from halo_forge.results.tries import AfterTries
+from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.dry_run import plan_without_engines
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child, judging_identity_in_child
@@ -261,7 +261,7 @@ def _gap_limit(spec: RunSpec, problems: Sequence[Problem], outputs: Sequence[Pat
 def _stored_result(model: Any) -> Result | None:
     """The stored result, if `model` is a `Result` or the path of a result file; ``None`` if it is a model to sample."""
     if isinstance(model, Result):
-        return model
+        return first_try(model)  # it may come from a comparison with --tries
     path = os.path.expanduser(model) if isinstance(model, str | os.PathLike) else ""
     is_result = path.endswith(".json") and not path.startswith((SCRIPTED, "@")) and not is_url(path)
     if not (is_result or starts_like_result(Path(path))):  # a result such as qwen2.5 has no .json

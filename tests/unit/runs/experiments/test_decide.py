@@ -28,6 +28,7 @@ from halo_forge.problems import load_problems
 from halo_forge.report.terminal import render
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.results.tries import AfterTries
 from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
@@ -756,3 +757,10 @@ def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -
 def test_a_stored_baseline_needs_no_extension() -> None:
     run(model=BAD, samples=1, output="qwen2.5")
     assert decided("qwen2.5", GOOD)[0].finding is Conclusion.BETTER
+
+
+def test_a_baseline_from_a_comparison_of_later_tries_counts_with_its_first_try() -> None:
+    lines = [{"problem_id": name, "try": n, "text": text} for name in IDS for n, text in ((1, NO_CODE), (2, RIGHT))]
+    write_lines("bad.jsonl", lines)
+    baseline = AfterTries.of(run(model=BAD, samples=1, tries=2)[0], 2)
+    assert decided(baseline, GOOD)[0].baseline.pass_at_k == {1: 0}
