@@ -133,7 +133,7 @@ def path_or_rows(value: Any) -> Any:
     if isinstance(value, str | os.PathLike):
         return value
     if hasattr(value, "iterrows"):  # iterating over a data frame gives the names of its columns
-        value = value.to_dict("records")
+        value = map(without_null, value.to_dict("records"))  # a column of objects from Parquet has nulls too
     elif hasattr(value, "features"):  # a Hugging Face data set is an Arrow table, and is read like the file of one
         value = map(without_null, value)
     if isinstance(value, Mapping) or not isinstance(value, Iterable):

@@ -212,3 +212,8 @@ def test_problems_that_need_an_agent_get_one_unless_the_user_or_the_model_rules_
 def test_an_empty_date_of_a_data_frame_is_left_out() -> None:
     frame = pd.DataFrame([{"id": "a", "date": pd.Timestamp("2025-01-02")}, {"id": "b"}])
     assert fields.path_or_rows(frame) == ({"id": "a", "date": "2025-01-02T00:00:00"}, {"id": "b"})
+
+
+def test_a_data_frame_loses_the_nulls_in_a_column_of_objects() -> None:
+    rows = [{"files": {"a": "1"}}, {"files": {"b": "2"}}]
+    assert fields.path_or_rows(pa.Table.from_pylist(rows).to_pandas()) == tuple(rows)
