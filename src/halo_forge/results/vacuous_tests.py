@@ -37,7 +37,7 @@ def has_vacuous_test(tests: str) -> bool:
 def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
     """The code in ``try`` and ``with``, in functions that are passed on (to ``assertRaises``), and what it calls."""
     callees = {node.func for node in nodes if isinstance(node, ast.Call)}
-    functions = [node for node in nodes if isinstance(node, ast.FunctionDef)]
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
     kinds = ast.Try | ast.TryStar | ast.With | ast.AsyncWith | ast.Name | ast.Attribute
     roots: list[ast.AST] = [node for node in nodes if isinstance(node, kinds) and node not in callees]
     guarded: set[ast.AST] = set()

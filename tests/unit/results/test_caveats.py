@@ -220,6 +220,7 @@ def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
         ("try:\n    f(1) < 2\nexcept* TypeError:\n    pass", False),
         ("def test_a(self):\n    def less():\n        f(1) < 2\n    self.assertRaises(TypeError, less)", False),
         ("def less():\n    f(1) < 2\nwith raises(TypeError):\n    less()", False),
+        ("async def less():\n    await f(1) < 2\nwith raises(TypeError):\n    run(less())", False),
         ("def less(self):\n    f(1) < 2\ndef test_a(self):\n    self.assertRaises(TypeError, self.less)", False),
         ("def less():\n    f(1) < 2\nassert raises(TypeError, function=less)", False),
         ("def less():\n    f(1) < 2\nfor one in [less]:\n    with raises(TypeError):\n        one()", False),
