@@ -29,8 +29,8 @@ def has_vacuous_test(tests: str) -> bool:
         match node:
             case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
                 return True
-            case ast.Expr(value=ast.Compare()) if node not in guarded:  # f(1) == 2
-                return True
+            case ast.Expr(value=ast.Compare() | ast.Tuple(elts=[ast.Compare(), _])) if node not in guarded:
+                return True  # f(1) == 2, with or without a message
     return False
 
 

@@ -188,6 +188,7 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert (f(1) == 2, 'message')", True),
         ("print(f(1) == 2)\nprint(f(2) == 3)", True),
         ("f(1) != 2", True),
+        ("f(1) == 2, 'message'", True),
         ("2 == f(1)", True),
         ("r = f(1)\nr == 2", True),
         ("f(\n    1,\n) == 2", True),
