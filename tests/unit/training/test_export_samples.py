@@ -133,6 +133,9 @@ def test_an_exported_body_means_what_it_meant_to_the_judge(body: str, line: str)
         (Language.CPP, "int one() {\n", "  return 1;\n}<|endoftext|>", "  return 1;\n}"),
         (Language.JAVA, "class P {\n  int one() {\n", "    return 1;", "    return 1;\n}\n}"),
         (Language.BASH, "one() {\n", "  echo ${#1}", "  echo ${#1}\n}"),
+        (Language.BASH, "one() {\n", '  echo "}"', '  echo "}"\n}'),
+        (Language.CPP, "int one() {\n", "  if (x > 1'000) {\n  }", "  if (x > 1'000) {\n  }\n}"),
+        (Language.JAVASCRIPT, "function one() {\n", "  return /[{]/;", "  return /[{]/;\n}"),
     ],
 )
 def test_a_completion_becomes_a_whole_program(language: Language, prompt: str, completion: str, ending: str) -> None:
@@ -152,3 +155,9 @@ def test_a_method_whose_tests_have_their_own_class_gets_the_end_of_its_class(com
     prompt = "class P {\n  int one() {\n"
     problem = Problem("p", prompt, Language.JAVA, tests="class Main {}\n", prompt_is_code=True)
     assert written(problem, completion, SampleForm.COMPLETION) == f"```java\n{prompt}{ending}\n```"
+
+
+def test_a_brace_that_the_model_forgot_stays_missing() -> None:
+    problem = Problem("p", "int one() {\n", Language.CPP, tests="}\n", prompt_is_code=True)
+    completion = "  if (true) {\n    return 1;"
+    assert written(problem, completion, SampleForm.COMPLETION) == f"```cpp\n{problem.prompt}{completion}\n}}\n```"

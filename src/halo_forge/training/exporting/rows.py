@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import json
+import re
 import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -26,6 +27,11 @@ from halo_forge.training.examples import ignores_special_tokens, split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
+from halo_forge.verifiers.joining.braces import C_FAMILY, JAVASCRIPT
+
+# The judge's lexers know digit separators and regular expressions, which mislead `without_literals`.
+_LEXERS = {Language.CPP: C_FAMILY, Language.JAVASCRIPT: JAVASCRIPT, Language.TYPESCRIPT: JAVASCRIPT}
+_DOUBLE_QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"', re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,14 +141,17 @@ def _completed_program(problem: Problem, completion: str) -> str:
     program = problem.program_of(code)
     unclosed = _open_braces(program, problem.language)
     # A completion ends with its function, so its class is still open. MultiPL-E's tests close the function too.
-    is_function_closed = problem.tests is not None and unclosed < _open_braces(problem.prompt, problem.language)
+    opened_by_prompt = _open_braces(problem.prompt, problem.language)
+    is_function_closed = problem.tests is not None and unclosed < opened_by_prompt
     if is_function_closed or str(problem.tests).lstrip().startswith("}"):
-        return program.rstrip() + "\n}" * unclosed
+        return program.rstrip() + "\n}" * min(unclosed, opened_by_prompt or 1)  # not those that the model forgot
     return program
 
 
 def _open_braces(code: str, language: Language) -> int:
-    masked = without_literals(code, language)
+    if language in _LEXERS:
+        return _LEXERS[language].depth(code)
+    masked = _DOUBLE_QUOTED.sub("", without_literals(code, language))  # bash's are left in
     return masked.count("{") - masked.count("}")
 
 
