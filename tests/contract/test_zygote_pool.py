@@ -1,4 +1,4 @@
-"""How zygotes are started, placed on processors, replaced and ended."""
+"""How zygotes are started, replaced and ended."""
 
 from __future__ import annotations
 
@@ -20,10 +20,8 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
-from halo_forge.sandbox.zygote import job
 from halo_forge.types import Case, Language, Limits, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.interpreter import own_interpreter
 from halo_forge.verifiers.python.verifier import PythonVerifier
 from support.zygotes import (
     ANSWERS,
@@ -112,26 +110,6 @@ with contextlib.closing(BubblewrapSandbox()) as sandbox:
 """
 
 
-@pytest.mark.parametrize("sandboxes", [1, 2])
-def test_jobs_at_the_same_time_get_different_processors(sandboxes: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Even if their zygotes last ran on the same one. Two sandboxes stand for two ranks, or two judges of a cluster."""
-    allowed = os.sched_getaffinity(0)
-    if len(allowed) < 2:
-        pytest.skip("needs two CPUs")
-    monkeypatch.setattr(job, "_MARK", f"test-{os.getpid()}")  # as if no other tests ran
-    kind = own_interpreter().zygote
-    with contextlib.ExitStack() as stack:
-        pools = [stack.enter_context(contextlib.closing(BubblewrapSandbox()))._zygotes for _ in range(sandboxes)]
-        for _ in range(3):
-            with pools[0].acquire(kind) as first:
-                os.sched_setaffinity(0, allowed)  # as in another thread
-                with pools[-1].acquire(kind) as second:
-                    used = [os.sched_getaffinity(proc.tree(zygote.process.pid)[-1]) for zygote in (first, second)]
-            assert used[0].isdisjoint(used[1])
-            for zygote in (first, second):
-                zygote.pin(min(allowed))
-
-
 def test_processes_are_kept_ready_when_many_commands_need_them() -> None:
     both = Both()
     with contextlib.closing(both.sandbox):
@@ -158,25 +136,6 @@ def test_a_zygote_that_is_killed_with_a_job_unread_is_replaced(both: Both) -> No
 def test_who_is_interrupted_while_the_zygote_is_asked_does_not_run_it_again() -> None:
     done = subprocess.run([sys.executable, "-c", ASKED], capture_output=True, text=True, check=False, timeout=120)
     assert (done.stdout, done.stderr, done.returncode) == ("interrupted, run once, nothing left open\n", "", 0)
-
-
-def test_a_thread_that_may_no_longer_run_on_a_processor_is_left_alone(both: Both) -> None:
-    here, *others = sorted(before := os.sched_getaffinity(0))
-    if not others:
-        pytest.skip("there is one CPU")
-    try:
-        for processor in (here, others[0]):
-            os.sched_setaffinity(0, {processor})
-            assert verdict_of(both.forked, SUITE, ANSWERS["right"]).outcome is Outcome.ACCEPTED
-            assert os.sched_getaffinity(0) == {processor}
-    finally:
-        os.sched_setaffinity(0, before)
-
-
-def test_a_judging_thread_may_run_anywhere_afterwards(both: Both) -> None:
-    before = os.sched_getaffinity(0)
-    assert verdict_of(both.forked, SUITE, ANSWERS["right"]).outcome is Outcome.ACCEPTED
-    assert os.sched_getaffinity(0) == before
 
 
 def test_a_zygote_has_no_more_rights_than_it_needs(both: Both) -> None:

@@ -62,7 +62,6 @@ class RunningZygote:
         outer_ids: user and group id of its forks outside the sandbox, if they get their own user namespace.
         usable: whether it may be given another job.
         can_isolate: whether its forks can isolate themselves.
-        pinned_cpu: the CPU that it is pinned to.
         on_close: releases its user id and its directory.
         workdir: the working directory of its forks.
         pid: the id of the child of `process`, once it is ready.
@@ -75,7 +74,6 @@ class RunningZygote:
     outer_ids: tuple[int, int] | None
     usable: bool = True
     can_isolate: bool = True
-    pinned_cpu: int | None = None
     on_close: Callable[[], None] = lambda: None
     workdir: str = WORKDIR
     pid: int = 0
@@ -102,12 +100,6 @@ class RunningZygote:
         kill_and_reap(self.process)
         stderr = b"" if self.process.stderr is None else self.process.stderr.read()
         raise NoZygotes(last_line(stderr) or "it does not start")
-
-    def pin(self, cpu: int) -> None:
-        """Pin the zygote and its forks to one CPU. They run alternately, and waking another CPU is slow."""
-        self.pinned_cpu = cpu
-        for pid in proc.tree(self.process.pid):
-            pin(pid, {cpu})
 
     def fork(self, job: Job, fds: Sequence[int], niceness: int) -> None:
         """Send a job to the zygote, which forks to run it."""
@@ -198,9 +190,3 @@ class RunningZygote:
     def _send(self, message: bytes, fds: Sequence[int] = ()) -> None:
         with convert_errors(OSError, to=ZygoteFailed):
             send(self.control, message, fds)
-
-
-def pin(pid: int, cpus: set[int]) -> None:
-    """Restrict a process, or this thread if `pid` is 0, to these CPUs."""
-    with contextlib.suppress(OSError):  # pinning only affects speed
-        os.sched_setaffinity(pid, cpus)

@@ -9,8 +9,8 @@ Process 1 of a fork's PID namespace is one of two things. Either it is an idle p
 which costs next to nothing. Or it is the fork itself, which starts the program. When process 1 is killed, the kernel
 ends everything left in the namespace.
 
-Limits: with an idle process 1, the parent of a fork has the process id 0, and the fork may be pinned to one
-CPU. Forks share the zygote's network namespace, so a fork can read in /proc/net how much earlier ones have sent.
+Limits: with an idle process 1, the parent of a fork has the process id 0.
+Forks share the zygote's network namespace, so a fork can read in /proc/net how much earlier ones have sent.
 With an idle process 1, forks also share the zygote's session, and each can lower the priority of that session
 (autogroup) for later ones. Forks have the niceness of the host, unless the niceness of the zygote itself is changed.
 """

@@ -9,10 +9,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-import random
 import re
 import signal
-import socket
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -27,7 +25,7 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, Zygote
 from halo_forge.sandbox.environment import MEBIBYTE, RLIMITS, Descriptors, environment, rlimits
 from halo_forge.sandbox.spawned import kill_process
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed, pin
+from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed
 from halo_forge.sandbox.zygote.messages import FIRST_NAMED, MAX_BYTES
 from halo_forge.types import Execution
 
@@ -37,8 +35,6 @@ if TYPE_CHECKING:
 
 # For estimating a message's size: the bytes of its fixed part, and the overhead of each string.
 _FIXED_BYTES, _PER_STRING_BYTES = 4096, 24
-_MARK = "halo-forge"  # prefix of the socket names that mark CPUs as in use
-_RANDOM = random.Random()  # training may seed the global generator, so we must not draw from it
 _PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)  # "Pid: 4711"; it is -1 once the process has ended
 
 
@@ -172,7 +168,6 @@ class ZygotePool:
     usable: bool = True
     _idle: dict[Zygote, list[RunningZygote]] = field(default_factory=dict)
     _uses: Counter[Zygote] = field(default_factory=Counter)
-    _jobs_by_cpu: Counter[int] = field(default_factory=Counter)  # running jobs, by the CPU they are pinned to
     _owner_pid: int = field(default_factory=os.getpid)
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # bwrap ends with the thread that started it, but a zygote may outlive the thread that first needs it. So zygotes
@@ -191,9 +186,7 @@ class ZygotePool:
             raise JudgeError("a sandbox can't be used on the other side of a fork; open another one there")
         zygote = self._take(kind)
         try:
-            # Zygotes without a server are not pinned, because their forks may run programs with many threads.
-            with self._pinned(zygote) if kind.server else contextlib.nullcontext():
-                yield zygote
+            yield zygote
         except BaseException:
             zygote.usable = False
             raise
@@ -244,50 +237,6 @@ class ZygotePool:
         with on_failure(lambda: start_future.add_done_callback(self._close_when_started)):
             return start_future.result()
 
-    @contextlib.contextmanager
-    def _pinned(self, zygote: RunningZygote) -> Iterator[None]:
-        """Pin a zygote and this thread to the least used CPU for one job. They run alternately, so one CPU is enough.
-
-        The choice is made for each job, because an idle zygote must not keep others from using a CPU.
-        """
-        allowed = os.sched_getaffinity(0)
-        with self._lock:
-            fewest_jobs = min(self._jobs_by_cpu[number] for number in allowed)
-            cpu, claim = _claim_cpu(
-                [number for number in allowed if self._jobs_by_cpu[number] == fewest_jobs], zygote.pinned_cpu
-            )
-            self._jobs_by_cpu[cpu] += 1
-        try:
-            if cpu != zygote.pinned_cpu:
-                zygote.pin(cpu)
-            pin(0, {cpu})
-            yield
-        finally:
-            if os.sched_getaffinity(0) == {cpu}:  # otherwise other code has changed it
-                pin(0, allowed)
-            with self._lock:
-                self._jobs_by_cpu[cpu] -= 1
-                if claim is not None:
-                    claim.close()
-
     def _close_when_started(self, start_future: Future[RunningZygote]) -> None:
         if not start_future.cancelled() and start_future.exception() is None:
             start_future.result().close()
-
-
-def _claim_cpu(cpus: list[int], preferred: int | None) -> tuple[int, socket.socket | None]:
-    """Claim one of `cpus`, if possible one that no other process has. Returns it and the socket that holds the claim.
-
-    Several training ranks or judge processes on one machine would otherwise share CPUs and leave others idle.
-    """
-    order = sorted(cpus, key=lambda number: (number != preferred, _RANDOM.random()))  # `preferred`, then at random
-    try:
-        claim = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    except OSError:  # no free descriptor; the job reports that itself
-        return order[0], None
-    for number in order:
-        with contextlib.suppress(OSError):
-            claim.bind(f"\0{_MARK}-{number}")  # an abstract name: no file, and free again when this process has ended
-            return number, claim
-    claim.close()
-    return order[0], None
