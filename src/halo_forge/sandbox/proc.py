@@ -1,4 +1,4 @@
-"""Reads /proc for the CPU time, memory, waiting time and children of processes.
+"""Reads /proc for the CPU time, memory, waiting time, open files and children of processes.
 
 Nearly all of this is readable for every user, so it also works for processes in a sandbox that run as a different user.
 A process that ends while it is being read counts as zero.
@@ -10,13 +10,16 @@ measurement of such a process. Any CPU time that the process used after that mea
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import re
 import threading
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
+
+from halo_forge.sandbox.zygote.confinement import PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP
 
 _TICK_S = 1.0 / os.sysconf("SC_CLK_TCK")
 _PAGE_MB = os.sysconf("SC_PAGE_SIZE") / 2**20
@@ -26,6 +29,12 @@ SOCKET_MB = 0.25  # approximate capacity of a socket's buffers (net.core.wmem_de
 # A line of /proc/PID/maps such as "7f00-7f80 rw-s 00000000 00:01 1034   /dev/zero (deleted)"
 _SHARED_MAPPING = re.compile(rb"^([0-9a-f]+)-([0-9a-f]+) \S+ \S+ \S+ (\d+) +/dev/zero \(deleted\)$", re.MULTILINE)
 _SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)  # "sockets: used 12"
+_PR_SET_PDEATHSIG = 1
+_PR_GET_PDEATHSIG = 2
+_PR_GET_DUMPABLE = 3
+_PR_SET_DUMPABLE = 4
+_PR_GET_SECUREBITS = 27
+_libc = ctypes.CDLL(None)
 
 
 class Stat(NamedTuple):
@@ -268,3 +277,50 @@ def _list(path: str) -> list[str]:
         return os.listdir(path)
     except OSError:
         return []
+
+
+def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:
+    """The files and sockets that these processes of the user `uid` have open, each once."""
+    with reading_as(uid):
+        by_inode = {(status.st_dev, status.st_ino): status for pid in pids for status in _open_files(pid)}
+    return by_inode.values()
+
+
+def _open_files(pid: int) -> Iterator[os.stat_result]:
+    with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as entries:  # the process may have ended
+        for entry in entries:
+            with contextlib.suppress(OSError):
+                yield entry.stat()
+
+
+@contextlib.contextmanager
+def reading_as(uid: int | None) -> Iterator[None]:
+    """Switch this thread's file system ids to `uid`, so that it can read that user's files in /proc.
+
+    Root in a container cannot read them otherwise, because it lacks CAP_SYS_PTRACE.
+    """
+    if uid is None:
+        yield
+        return
+    securebits = _prctl(_PR_GET_SECUREBITS)
+    dumpable = _prctl(_PR_GET_DUMPABLE)
+    death_signal = ctypes.c_int()
+    _libc.prctl(_PR_GET_PDEATHSIG, ctypes.byref(death_signal), 0, 0, 0)
+
+    # Keep the capabilities during the switch, because the reader needs every capability of the job.
+    _prctl(PR_SET_SECUREBITS, securebits | SECBIT_NO_SETUID_FIXUP)
+    own_gid = _libc.setfsgid(uid)
+    own_uid = _libc.setfsuid(uid)
+    try:
+        yield
+    finally:
+        _libc.setfsuid(own_uid)
+        _libc.setfsgid(own_gid)
+        _prctl(PR_SET_SECUREBITS, securebits)
+        _prctl(_PR_SET_PDEATHSIG, death_signal.value)  # changing ids resets the death signal and the dumpable flag
+        if dumpable == 1:
+            _prctl(_PR_SET_DUMPABLE, 1)
+
+
+def _prctl(option: int, value: int = 0) -> int:
+    return int(_libc.prctl(option, value, 0, 0, 0))

@@ -53,11 +53,13 @@ class Gauge:
     files_exceed_limit = False
     is_waiting = False
     directory: Path | None = None
+    uid: int | None = None  # the user as whom the tree's memory is read, if not this process's
     until: Callable[[], bool] | None = None
 
     def memory_mb(self, pids: Collection[int]) -> float:
         """The memory that these processes use; see `proc.memory_mb`."""
-        return proc.memory_mb(pids)
+        with proc.reading_as(self.uid):
+            return proc.memory_mb(pids)
 
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
         """Kernel memory for the tree's files and sockets."""

@@ -6,7 +6,6 @@ No file system of limited size stops it from filling the disk, so a job is kille
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import os
 import stat
@@ -16,18 +15,11 @@ from pathlib import Path
 
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.supervise import Gauge
-from halo_forge.sandbox.zygote.confinement import PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP
 
-_PR_SET_PDEATHSIG = 1
-_PR_GET_PDEATHSIG = 2
-_PR_GET_DUMPABLE = 3
-_PR_SET_DUMPABLE = 4
-_PR_GET_SECUREBITS = 27
 _BLOCK_BYTES = 512  # the unit of st_blocks
 _MANY_FILES = 500  # a smaller tree is scanned at every measurement
 _PAUSE_PER_SCAN_TIME = 100  # the pause after a scan, as a multiple of its CPU time
 _MAX_PAUSE_S = 5.0
-_libc = ctypes.CDLL(None)
 
 
 class ConfinedGauge(Gauge):
@@ -37,7 +29,7 @@ class ConfinedGauge(Gauge):
         self.directory = directories[0]
         self._directories = directories
         self._max_bytes = max_bytes
-        self._uid = uid
+        self.uid = uid
         # What the last scan found: the job's files, and the free space of the file system.
         self._file_count = 0
         self._used_bytes = 0
@@ -45,14 +37,10 @@ class ConfinedGauge(Gauge):
         self._free_inodes = 0
         self._next_scan = 0.0
 
-    def memory_mb(self, pids: Collection[int]) -> float:
-        with reading_as(self._uid):
-            return super().memory_mb(pids)
-
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
         if not pids:  # the job has ended, and its files are being removed
             return 0.0
-        open_statuses = open_files(pids, self._uid)
+        open_statuses = proc.open_files(pids, self.uid)
         sockets = sum(stat.S_ISSOCK(status.st_mode) for status in open_statuses)
         try:
             device = self._directories[0].stat().st_dev
@@ -89,20 +77,6 @@ class ConfinedGauge(Gauge):
         self._next_scan = time.monotonic() + min(_MAX_PAUSE_S, _PAUSE_PER_SCAN_TIME * scan_s)
 
 
-def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:
-    """The files and sockets that these processes of the user `uid` have open, each once."""
-    with reading_as(uid):
-        by_inode = {(status.st_dev, status.st_ino): status for pid in pids for status in _open_files(pid)}
-    return by_inode.values()
-
-
-def _open_files(pid: int) -> Iterator[os.stat_result]:
-    with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as entries:  # the process may have ended
-        for entry in entries:
-            with contextlib.suppress(OSError):
-                yield entry.stat()
-
-
 def _files_below(directories: Sequence[Path]) -> Iterator[os.stat_result]:
     unvisited = list(map(str, directories))
     while unvisited:
@@ -112,36 +86,3 @@ def _files_below(directories: Sequence[Path]) -> Iterator[os.stat_result]:
                     yield entry.stat(follow_symlinks=False)
                 if entry.is_dir(follow_symlinks=False):
                     unvisited.append(entry.path)
-
-
-@contextlib.contextmanager
-def reading_as(uid: int | None) -> Iterator[None]:
-    """Switch this thread's file system ids to `uid`, so that it can read the job's files in /proc.
-
-    Root in a container cannot read them otherwise, because it lacks CAP_SYS_PTRACE.
-    """
-    if uid is None:
-        yield
-        return
-    securebits = _prctl(_PR_GET_SECUREBITS)
-    dumpable = _prctl(_PR_GET_DUMPABLE)
-    death_signal = ctypes.c_int()
-    _libc.prctl(_PR_GET_PDEATHSIG, ctypes.byref(death_signal), 0, 0, 0)
-
-    # Keep the capabilities during the switch, because the reader needs every capability of the job.
-    _prctl(PR_SET_SECUREBITS, securebits | SECBIT_NO_SETUID_FIXUP)
-    own_gid = _libc.setfsgid(uid)
-    own_uid = _libc.setfsuid(uid)
-    try:
-        yield
-    finally:
-        _libc.setfsuid(own_uid)
-        _libc.setfsgid(own_gid)
-        _prctl(PR_SET_SECUREBITS, securebits)
-        _prctl(_PR_SET_PDEATHSIG, death_signal.value)  # changing ids resets the death signal and the dumpable flag
-        if dumpable == 1:
-            _prctl(_PR_SET_DUMPABLE, 1)
-
-
-def _prctl(option: int, value: int = 0) -> int:
-    return int(_libc.prctl(option, value, 0, 0, 0))

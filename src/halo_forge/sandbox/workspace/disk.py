@@ -23,7 +23,6 @@ from pathlib import Path
 from halo_forge.errors import Shortage
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.confined.directory import WORKSPACE_PREFIX
-from halo_forge.sandbox.confined.usage import open_files, reading_as
 from halo_forge.sandbox.environment import MAX_UIDS, MEBIBYTE
 from halo_forge.sandbox.supervise import Gauge
 from halo_forge.sandbox.workspace.files import walk
@@ -52,7 +51,7 @@ class DiskGauge(Gauge):
         self.directory = directory
         self._device = directory.stat().st_dev
         self._max_mb = max_mb
-        self._uid = uid
+        self.uid = uid
         self._max_bytes = max_mb * MEBIBYTE  # the current command's limit; higher if the workspace was full already
         self._free = self._free_space()
         self._checked_at = time.monotonic()
@@ -159,12 +158,8 @@ class DiskGauge(Gauge):
         if is_disk_full(bytes(self.directory)):
             time.sleep(_NOTICE_S)
 
-    def memory_mb(self, pids: Collection[int]) -> float:
-        with reading_as(self._uid):
-            return super().memory_mb(pids)
-
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
-        return proc.SOCKET_MB * sum(stat.S_ISSOCK(status.st_mode) for status in open_files(pids, self._uid))
+        return proc.SOCKET_MB * sum(stat.S_ISSOCK(status.st_mode) for status in proc.open_files(pids, self.uid))
 
     def _free_space(self) -> tuple[int, int]:
         """The free blocks and the free inodes of the file system, both in bytes."""
@@ -175,7 +170,9 @@ class DiskGauge(Gauge):
         """Add up the files, including deleted ones that `pids` still have open."""
         started = time.monotonic()
         deleted = [
-            status for status in open_files(pids, self._uid) if not status.st_nlink and status.st_dev == self._device
+            status
+            for status in proc.open_files(pids, self.uid)
+            if not status.st_nlink and status.st_dev == self._device
         ]
         used = sum(map(_size, deleted))
         self._disk_bytes = sum(map(_size_on_disk, deleted))
