@@ -10,15 +10,16 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
+from halo_forge.comparison import Comparison, Leaderboard, side_by_side
 from halo_forge.errors import ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post
+from halo_forge.results import load_results
 from halo_forge.results.revisions import describe_judges, has_other_revision, how_to_judge_again
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
@@ -30,9 +31,6 @@ from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Finished, Listener, Note, waiting
-
-if TYPE_CHECKING:
-    from halo_forge.comparison import Comparison, Leaderboard
 
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
 OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
@@ -131,9 +129,6 @@ def publish(
 
 def write_page(page: Path, result: Path, listener: Listener) -> None:
     """Write the HTML report of a finished run from its files."""
-    from halo_forge.comparison import side_by_side  # imported late: these take a tenth of the total import time
-    from halo_forge.results import load_results
-
     try:
         comparison = side_by_side(load_results([str(result)]).results)
     except ResultFileError as error:
@@ -144,7 +139,7 @@ def write_page(page: Path, result: Path, listener: Listener) -> None:
 
 def write_comparison_page(page: Path, comparison: Comparison | Leaderboard, listener: Listener) -> None:
     """Write the HTML report of one or more results, with the samples that are stored in their folders."""
-    from halo_forge.report.html import evidences_of, to_html
+    from halo_forge.report.html import evidences_of, to_html  # slow to import, and most runs write no page
 
     write_file(page, to_html(comparison, evidences_of(comparison)))
     listener(Note(f"report   {page}"))
