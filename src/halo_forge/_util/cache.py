@@ -215,17 +215,22 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
 
 
 @contextmanager
-def exclusive_lock(key: object, on_wait: Callable[[], None]) -> Iterator[None]:
-    """Hold a lock on `key` against all other users of the cache. Raises `OSError` if the cache can't be written.
+def exclusive_lock(key: object, on_wait: Callable[[], None], on_error: Callable[[str], Exception]) -> Iterator[None]:
+    """Hold a lock on `key` against all other users of the cache.
 
     Args:
-        on_wait: called repeatedly while someone else holds the lock.
+        on_wait: called repeatedly while someone else holds the lock. Its exceptions are passed on.
+        on_error: as for `cached_directory`.
     """
     import fcntl  # Windows lacks it, and imports this module to read results
 
     path = cache_path("dependency-locks", key)
-    path.parent.mkdir(parents=True, exist_ok=True)
-    with path.open("a") as lock:
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        lock = path.open("a")
+    except OSError as error:
+        raise on_error(unwritable_message(path.parent, error)) from error
+    with lock:
         while True:
             with suppress(BlockingIOError):
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

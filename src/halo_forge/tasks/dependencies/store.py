@@ -19,12 +19,11 @@ from functools import cached_property
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path, cached_directory, exclusive_lock, part_directory, remove_directory
-from halo_forge.errors import UserError, os_errors, quote
+from halo_forge.errors import UserError, quote
 
 _CACHE_KIND = "dependencies"
 _STATE_FILE = "state.json"
 _TIMEOUT_S = 1800
-_UNWRITABLE_ADVICE = "set XDG_CACHE_HOME to a directory that you can write"
 
 
 class DependencyError(UserError):
@@ -87,8 +86,7 @@ class Dependency:
         """
         if not fresh and (state := self.state()) is not None and state.version is not None:
             return state
-        locks = str(part_directory("dependency-locks"))  # several judges on one machine may get here at once
-        with os_errors(UserError, locks, _UNWRITABLE_ADVICE), exclusive_lock(self.key, on_wait):
+        with exclusive_lock(self.key, on_wait, UserError):  # several judges on one machine may get here at once
             if fresh or self.installed_version() is None:
                 remove_directory(self.directory)
                 cached_directory(_CACHE_KIND, self.key, self._fill, UserError)

@@ -65,7 +65,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
     """
     if fresh or not is_complete(path):
         try:
-            with exclusive_lock(path.name, tick):
+            with exclusive_lock(path.name, tick, CacheError):
                 if fresh or not is_complete(path):  # another process may have built it meanwhile
                     _build(path, fill)
         except OSError as error:
