@@ -602,7 +602,7 @@ class TestHub:
         assert shown(read("org/data")) == [("[u:q]", "a|")] * 2
         assert asked == [("org/data", "train")]
         rows[1]["messages"] = None
-        with pytest.raises(SampleFileError, match=r"^org/data: row 2: 'prompt' is missing"):
+        with pytest.raises(SampleFileError, match=r"^org/data: row 2: no message is an answer"):
             read("org/data")
 
     @pytest.mark.engines("datasets")
