@@ -48,8 +48,10 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
 def _code_in(problem: Problem, text: str) -> str:
     """The code of a text that has it in a code block; otherwise the text itself."""
+    if "```" not in text:
+        return text
     code = extract_program(problem, Sample(problem.id, 0, text, SampleForm.SOLUTION, FinishReason.STOP))
-    return code if "```" in text and isinstance(code, str) and code.split() != text.split() else text
+    return code if isinstance(code, str) and code.split() != text.split() else text
 
 
 def _in_code_block(problem: Problem, program: str) -> str:
