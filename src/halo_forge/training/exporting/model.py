@@ -188,8 +188,9 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
     """The files of this export, and of the one that the folder has now. `gguf` is the file to convert to, if any."""
     record = Output(folder / _RECORD, document_with("model_sha256", "config_sha256"))
     converted = set() if gguf is None else {gguf}
-    if record.is_ours() and (quantization := read_document(record.path).get("quantization")):
-        names = read_document(record.path).get(_FILES, [f"*-{safe_name(quantization)}.gguf"])  # older ones have none
+    stored = read_document(record.path) if record.is_ours() else {}
+    if quantization := stored.get("quantization"):
+        names = stored.get(_FILES, [f"*-{safe_name(quantization)}.gguf"])  # older ones have none
         converted.update(file for file in folder.glob("*.gguf") if any(map(file.match, names)))
     return [
         record,
