@@ -324,7 +324,7 @@ def test_a_full_disk_is_one_line(halo: CommandLine, machine: Machine) -> None:
     assert "has room for 0.0 GB; make room" in before.complaint
     meanwhile = halo.shell(on_small_disk.format(f"{score} --python {machine.python}"))
     assert meanwhile.status == 3
-    assert f"not judged, 1: the disk of {small}/halo-forge/swe-bench is full; make room" in meanwhile.err
+    assert f"not judged, 1: {small}/halo-forge/swe-bench: No space left on device; make room" in meanwhile.err
 
 
 def kill_when(process: subprocess.Popen[str], has_happened: Callable[[], bool]) -> None:

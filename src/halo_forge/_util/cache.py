@@ -124,7 +124,7 @@ def cached_directory(
 
 def unwritable_message(directory: Path, error: OSError) -> str:
     """What to tell the user if a directory of the cache can't be written."""
-    return f"{directory}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME"
+    return f"{directory}: {error.strerror or error}; make room there (see halo-forge cache), or set XDG_CACHE_HOME"
 
 
 def evict(newest: Path, *, max_bytes: float = math.inf, max_count: float = math.inf, min_idle_s: float = 0.0) -> None:

@@ -23,6 +23,7 @@ from halo_forge._util.cache import (
     free_bytes,
     lock_directory,
     part_directory,
+    unwritable_message,
 )
 from halo_forge.errors import UserError, quote
 
@@ -69,7 +70,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
                 if fresh or not is_complete(path):  # another process may have built it meanwhile
                     _build(path, fill)
         except OSError as error:
-            raise unwritable(error) from error
+            raise CacheError(unwritable_message(root(), error)) from error
         evict(path, max_bytes=limit_bytes(), min_idle_s=_IN_USE_S)
     with suppress(OSError):  # the cache may belong to a different user
         os.utime(path)  # mark it as recently used
@@ -108,10 +109,3 @@ def limit_bytes() -> float:
         if 0 <= float(limit_gb) < math.inf:
             return float(limit_gb) * 1e9
     raise CacheError(f"{LIMIT_VARIABLE} is {quote(limit_gb)}; give a number of gigabytes, such as 30")
-
-
-def unwritable(error: OSError) -> CacheError:
-    """The message for an error while the cache was written."""
-    if error.errno in (errno.ENOSPC, errno.EDQUOT):
-        return CacheError(f"the disk of {root()} is full; make room (halo-forge cache), or set XDG_CACHE_HOME")
-    return CacheError(f"{root()}: {error.strerror or error}; set XDG_CACHE_HOME to a directory that you can write")
