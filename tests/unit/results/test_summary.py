@@ -18,7 +18,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.report.comparison_text import Cell, _tokens_cell
 from halo_forge.report.html.effort import _effort
 from halo_forge.report.terminal import render
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import Result, Unfinished
 from halo_forge.results.summary import Summary, summarize
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.pending import ProblemFacts
@@ -234,6 +234,23 @@ def test_what_makes_the_problems_doubtful_stands_below_the_rates() -> None:
     console.print(render(found))
     text = " ".join(console.export_text().split())
     assert text.index("pass@1") < text.index(f"WARNING: {words}") < text.index("outcome")
+
+
+def test_pass_at_1_in_place_of_an_undefined_pass_at_k_has_its_usual_interval() -> None:
+    problems = [problem(f"p{number}") for number in range(12)]
+    facts = [replace(ProblemFacts.of(p), group=f"g{number // 3}") for number, p in enumerate(problems)]
+    summary = Summary(facts)
+    for number, one in enumerate(problems):
+        summary.add(one, judged(one.id, 0, A if number < 6 else W))
+
+    def line(result: Result) -> list[str]:
+        console = Console(width=200, record=True, file=io.StringIO())
+        console.print(render(result))
+        return next(line for line in console.export_text().splitlines() if line.startswith("pass@1")).split()
+
+    without_k_1 = summary.result((5,), RUN, 12)
+    assert line(without_k_1) == line(summary.result((1,), RUN, 12))
+    assert "to" not in line(without_k_1.model_copy(update={"unfinished": Unfinished(state="stopped", judged=12)}))
 
 
 def test_the_interval_of_bad_edits_respects_groups() -> None:
