@@ -13,7 +13,7 @@ from halo_forge.cli.terminal import err, note, out, print_document, program, sug
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
 from halo_forge.report import comparison_terminal
-from halo_forge.report.caveat_text import named_caveat_lines
+from halo_forge.report.caveat_text import named_caveat_lines, remark_line
 from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
@@ -21,7 +21,7 @@ from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import render
 from halo_forge.results.find import is_unordered
 from halo_forge.results.inspecting import Overview, overview_of, samples_in
-from halo_forge.results.revisions import OTHER_REVISION
+from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
 from halo_forge.store.lines import encode_document
@@ -104,7 +104,7 @@ def _greedy_command(earlier: Result, later: Result) -> str:
     words = ["benchmark", "decide", "--greedy"]
     for result in (earlier, later):
         words += ["--model", str(result.setting("model", "source") or result.model)]
-    words += ["--prompts", str(later.setting("prompts") or later.setting("problems", "name"))]
+    words += ["--prompts", str(later.setting("prompts") or later.setting("problems", "name")), *judging_options(later)]
     if (held_out := Path(later.path).with_name("test.ids")).is_file():
         words += ["--only", str(held_out)]
     if (max_tokens := later.setting("sampling", "max_tokens")) is not None:
@@ -140,9 +140,9 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: Output
         revisions = [(name, caveat) for name, caveat in comparison.named_caveats if caveat.kind == OTHER_REVISION]
         for warning in named_caveat_lines(revisions):
             err().print(warning, soft_wrap=True)
-    if output_format == "csv" and isinstance(comparison, Leaderboard):  # CSV has no place for remarks
+    if output_format == "csv":  # CSV has no place for remarks
         for line in comparison.remarks:
-            note(f"note: {line}")
+            note(str(remark_line(line)))
     for line in comparison.forced:
         err().print("forced: ", end="", style="bold red")
         err().print(line, soft_wrap=True)

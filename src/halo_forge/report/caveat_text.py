@@ -109,7 +109,7 @@ def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = Fa
 
 def remark_line(remark: str) -> CaveatLine:
     """The line for one of a comparison's remarks."""
-    sentence = remark.removeprefix("WARNING: ")
+    sentence = remark.replace("WARNING: ", "", 1)  # a leaderboard may put benchmarks' names before it
     return CaveatLine(Severity.NOTE if sentence == remark else Severity.WARNING, sentence)
 
 

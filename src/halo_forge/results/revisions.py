@@ -81,7 +81,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
-    arguments = [samples, "--prompts", prompts, *_judging_options(result), "--output", output]
+    arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
     # `benchmark score` knows only the first try, and judges every sample of the file.
     if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
@@ -110,8 +110,8 @@ def _prompts_argument(compared: Sequence[Result]) -> str:
     return os.path.expanduser(next(recorded, "SET"))
 
 
-def _judging_options(result: Result) -> Iterator[str]:
-    """`benchmark score`'s options for the recorded settings, except ``--unsafe``. A file of samples records none."""
+def judging_options(result: Result) -> Iterator[str]:
+    """The options for a result's settings of the judge, except ``--unsafe``. A file of samples records none."""
     record = read_record(result.run)
     non_defaults = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
     non_defaults["protocol"] = protocol = result.setting("protocol", "name")

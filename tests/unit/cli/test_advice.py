@@ -9,6 +9,7 @@ import pytest
 from halo_forge.cli.commands.export import ModelExportOptions
 from halo_forge.cli.commands.tools import CheckOptions
 from halo_forge.cli.handlers import data_check, models_export
+from halo_forge.cli.printing import note_sampled_gain
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question
@@ -16,7 +17,7 @@ from halo_forge.errors import Cancelled
 from halo_forge.models.gguf_export.compare import PromptComparison
 from halo_forge.training.exporting.model import ModelExport
 from halo_forge.types import Caveat
-from support.comparing import result
+from support.comparing import RUN, result
 from support.machine import require_sandbox
 from support.running import write_problems
 
@@ -41,6 +42,13 @@ def test_an_exports_check_names_the_command_that_has_the_advised_prompt_style(
     models_export.run_export(ModelExportOptions(model="m", check="p.jsonl", margin=5))
     command = "benchmark decide --model m --model m.gguf --prompts p.jsonl"
     assert (command in capsys.readouterr().out) == (option == "--prompt-style")
+
+
+def test_the_advised_greedy_test_judges_as_the_compared_results_did(capsys: pytest.CaptureFixture[str]) -> None:
+    settings = RUN | {"prompts": "p.jsonl", "verifier": "gcc", "limits": {"cpu_s": 20.0, "memory_mb": 512}}
+    stages = [result(name, [(1, passed)] * 20, settings) for name, passed in (("sft", 0), ("cycle_1", 1))]
+    note_sampled_gain(side_by_side(stages))
+    assert "--prompts p.jsonl --verifier gcc --time-limit 20.0 --max-tokens 512" in capsys.readouterr().err
 
 
 def test_a_stopped_audit_is_not_resumed_with_fresh(

@@ -6,7 +6,10 @@ import csv
 import io
 from dataclasses import asdict
 
-from halo_forge.comparison import compare
+import pytest
+
+from halo_forge.cli.printing import print_comparison
+from halo_forge.comparison import compare, leaderboard
 from halo_forge.report import comparison_terminal, raft_text
 from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.console import TextConsole
@@ -15,7 +18,7 @@ from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.raft_run import read_run
 from halo_forge.types import Caveat
-from support.comparing import changed, discordant, result
+from support.comparing import RUN, changed, discordant, result
 from support.raft_summaries import summary
 
 CUT = Caveat("cut_off", "3 samples were cut off", "allow more", 2, 3)
@@ -40,6 +43,19 @@ def test_every_format_of_a_comparison_has_them() -> None:
             assert text.count(line) == 1
     assert [model["caveats"] for model in to_json(comparison)["models"]][1:] == [[asdict(CUT)], [asdict(CUT)], []]
     assert [row["caveats"] for row in csv.DictReader(io.StringIO(to_csv(comparison)))][1:] == [str(CUT), str(CUT), ""]
+
+
+def test_a_warning_on_one_of_several_benchmarks_stays_a_warning() -> None:
+    stopped = RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
+    cells = {(model, benchmark): result(model, GOOD) for model in "ab" for benchmark in "xy"}
+    board = leaderboard(cells | {("b", "y"): result("b", GOOD, stopped)})
+    assert "\nWARNING: y: measured with and without --stop-after-code" in to_markdown(board)
+
+
+def test_warnings_that_csv_has_no_place_for_go_to_standard_error(capsys: pytest.CaptureFixture[str]) -> None:
+    stopped = RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
+    print_comparison(compare([result("a", GOOD), result("b", GOOD, stopped)]), "csv")
+    assert capsys.readouterr().err.startswith("WARNING: measured with and without --stop-after-code")
 
 
 def test_the_summary_of_raft_has_them() -> None:
