@@ -16,7 +16,7 @@ from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.interim import Conclusion
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
-from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines, remark_line
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import rule_phrases
 from halo_forge.report.numbers import format_bounds, format_percent, format_points, format_significant, rounded_up
@@ -78,7 +78,7 @@ def _what_would_settle(decision: Decision, *, has_samples_left: bool) -> str:
 
 def _warnings(decision: Decision) -> list[CaveatLine]:
     forced = [CaveatLine(Severity.FAULT, line) for line in decision.comparison.forced]
-    return [*forced, *compared_lines(decision.comparison)]
+    return [*forced, *compared_lines(decision.comparison), *map(remark_line, decision.comparison.remarks)]
 
 
 def _rows(decision: Decision) -> list[tuple[str, ...]]:

@@ -282,7 +282,7 @@ def _cycle_cells(run: RaftRun, cycle: Cycle) -> dict[str, Cell]:
     if sample_metrics is not None:
         total = UNKNOWN if sample_metrics.seconds is None else format_seconds(sample_metrics.seconds + training.seconds)
         time = Cell(total, f"training {time.value}")
-    later_tries = f", {cycle.repaired} later tries" if cycle.repaired else ""
+    later_tries = f", {pluralise(cycle.repaired, 'later try', 'later tries')}" if cycle.repaired else ""
     return {
         "cycle": Cell(str(cycle.cycle or cycle.name), "chosen" if cycle.cycle == run.chosen_cycle else ""),  # 0: sham
         "generated": Cell(NONE if sample_metrics is None else str(sample_metrics.generated)),

@@ -9,8 +9,10 @@ from dataclasses import asdict
 import pytest
 
 from halo_forge.cli.printing import print_comparison
-from halo_forge.comparison import compare, leaderboard
-from halo_forge.report import comparison_terminal, raft_text
+from halo_forge.comparison import compare, leaderboard, side_by_side
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.interim import Evidence, Look, Question
+from halo_forge.report import comparison_terminal, decision_text, raft_text
 from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.console import TextConsole
 from halo_forge.report.html import raft_to_html, to_html
@@ -56,6 +58,13 @@ def test_warnings_that_csv_has_no_place_for_go_to_standard_error(capsys: pytest.
     stopped = RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
     print_comparison(compare([result("a", GOOD), result("b", GOOD, stopped)]), "csv")
     assert capsys.readouterr().err.startswith("WARNING: measured with and without --stop-after-code")
+
+
+def test_a_decision_warns_if_only_one_model_thinks() -> None:
+    results = [result(name, GOOD, RUN | {"model": {"thinking": name == "a"}}) for name in "ab"]
+    look = Look(16, 1, 0.05)
+    decision = Decision(Question(None), (look,), (Evidence(look, 0, -0.1, 0.1, False),), side_by_side(results))
+    assert "WARNING: measured with and without thinking" in printed(decision_text.render(decision))
 
 
 def test_the_summary_of_raft_has_them() -> None:
