@@ -10,9 +10,9 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
-from halo_forge.comparison import Comparison, Leaderboard, side_by_side
 from halo_forge.errors import ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
@@ -31,6 +31,9 @@ from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Finished, Listener, Note, waiting
+
+if TYPE_CHECKING:
+    from halo_forge.comparison import Comparison, Leaderboard
 
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
 OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
@@ -129,6 +132,8 @@ def publish(
 
 def write_page(page: Path, result: Path, listener: Listener) -> None:
     """Write the HTML report of a finished run from its files."""
+    from halo_forge.comparison import side_by_side  # slow to import, and most runs write no page
+
     try:
         comparison = side_by_side(load_results([str(result)]).results)
     except ResultFileError as error:
