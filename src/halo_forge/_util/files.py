@@ -78,6 +78,7 @@ ByteStream = io.BufferedIOBase | _Utf16Reader  # an open file, compressed or not
 
 _EXTENSION = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|xlsx|parquet|arrow))?(\.gz)?$", re.IGNORECASE)
 _CSV_EXTENSION = re.compile(r"\.(csv|tsv)(\.gz)?$", re.IGNORECASE)
+_RUN_SUFFIX = re.compile(r"(\.run)?\.json$|\.(samples|generated|steps|pending|problems|hardware|trackers)\.jsonl$")
 
 
 def stem(path: str) -> str:
@@ -101,8 +102,8 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
 
 
 def is_of_a_run(path: str) -> bool:
-    """Whether a file is a result such as ``x.json``, or a companion file such as ``x.hardware.jsonl``."""
-    return os.path.exists(re.sub(r"(\.run)?\.json$|\.\w+\.jsonl$", "", path) + ".run.json")
+    """Whether a file has the name of a stored run's result, or of a companion file such as ``x.hardware.jsonl``."""
+    return os.path.exists(_RUN_SUFFIX.sub("", path) + ".run.json")
 
 
 def _missing_file_message(path: str, names: Sequence[str], wanted: str) -> str:

@@ -268,7 +268,7 @@ def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
     assert (tmp_path / "sft.old-1/model.gguf").read_text() == "old"
 
 
-@pytest.mark.parametrize("name", ["qwen2.5", "qwen2.5.samples.jsonl"])
+@pytest.mark.parametrize("name", ["qwen2.5", "qwen2.5.samples.jsonl", "qwen2.5.generated.jsonl"])
 def test_the_files_of_a_run_are_no_training_data(tmp_path: Path, name: str) -> None:
     """The samples have a column ``text``, so their answers would be learned without any prompt."""
     (tmp_path / "qwen2.5").write_text(json.dumps({"total": 1, "passed": 1, "pass_at_k": {}}, indent=2))
