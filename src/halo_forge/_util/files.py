@@ -9,6 +9,7 @@ Pass the stream from `open_file` to `read_records` (JSON objects), `read_items` 
 
 from __future__ import annotations
 
+import glob
 import gzip
 import io
 import itertools
@@ -42,15 +43,16 @@ _UNSUPPORTED_FORMATS = {  # by the first bytes
 
 @contextmanager
 def open_file(
-    path: str, source: Source, names: Sequence[str] = (), wanted: str = "a JSONL file"
+    path: str, source: Source, names: Sequence[str] = (), wanted: str = "a JSONL file", extension: str = ""
 ) -> Iterator[ByteStream]:
     """Open a file as a byte stream, decompressed and converted from UTF-16 to UTF-8 if necessary.
 
     Args:
         names: the built-in sets that could be given instead of a path, for the error message about a missing file.
         wanted: the kind of file that is expected, for the same message.
+        extension: that of the files which the message may suggest, if they are not files of problems or samples.
     """
-    with _open(path, source, names, wanted) as stream:
+    with _open(path, source, names, wanted, extension) as stream:
         with os_errors(source.invalid, "cannot be read", "check what it is"):
             magic = stream.peek(4)[:4]
         if magic in _UNSUPPORTED_FORMATS:
@@ -86,13 +88,13 @@ def stem(path: str) -> str:
     return _EXTENSION.sub("", os.path.basename(path))
 
 
-def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.BufferedReader:
+def _open(path: str, source: Source, names: Sequence[str], wanted: str, extension: str) -> io.BufferedReader:
     try:
         return open(path, "rb")
     except (FileNotFoundError, NotADirectoryError):
-        raise source.invalid(_missing_file_message(path, names, wanted)) from None
+        raise source.invalid(_missing_file_message(path, names, wanted, extension)) from None
     except IsADirectoryError:
-        files = [file for file in _data_files(path) if not is_of_a_run(file)]
+        files = _files_to_suggest(path, extension)
         advice = f"name a file in it, such as {quote_path(files[0])}" if files else f"name {wanted}"
         raise source.invalid(f"a directory; {advice}") from None
     except OSError as error:
@@ -106,12 +108,13 @@ def is_of_a_run(path: str) -> bool:
     return os.path.exists(_RUN_SUFFIX.sub("", path) + ".run.json")
 
 
-def _missing_file_message(path: str, names: Sequence[str], wanted: str) -> str:
+def _missing_file_message(path: str, names: Sequence[str], wanted: str, extension: str) -> str:
     suggestion = closest(path, names)
     if suggestion is None:
         # Compare names without their extensions, which would make all files look similar.
-        nearby = {stem(file): file for file in _data_files(os.path.dirname(path))}
-        similar = closest(stem(path), nearby)
+        files = _files_to_suggest(os.path.dirname(path), extension)
+        nearby = {stem(file).removesuffix(extension): file for file in files}
+        similar = closest(stem(path).removesuffix(extension), nearby)
         suggestion = None if similar is None else nearby[similar]
     advice = f"name {wanted}" if suggestion is None else f"did you mean {quote_path(suggestion)}?"
     if not names:
@@ -120,14 +123,12 @@ def _missing_file_message(path: str, names: Sequence[str], wanted: str) -> str:
     return f"no such file; {advice}{separator}{', '.join(names)}"
 
 
-def _data_files(folder: str) -> list[str]:
-    """The files of a folder that may hold problems, sorted by name; empty if the folder cannot be read."""
-    try:
-        with os.scandir(folder if folder else ".") as entries:
-            with_known_extension = (entry for entry in entries if stem(entry.name) != entry.name)
-            return sorted(os.path.join(folder, entry.name) for entry in with_known_extension if entry.is_file())
-    except OSError:
-        return []
+def _files_to_suggest(folder: str, extension: str) -> list[str]:
+    """The files of a folder that have `extension`, or without one those that may hold problems; sorted by name."""
+    files = filter(os.path.isfile, sorted(glob.glob(os.path.join(glob.escape(folder), f"*{extension}"))))
+    if extension:
+        return list(files)
+    return [file for file in files if stem(file) != os.path.basename(file) and not is_of_a_run(file)]
 
 
 MAX_LINE_BYTES = 128 * 1024 * 1024
@@ -243,7 +244,7 @@ def read_text(stream: ByteStream, source: Source) -> str:
 def read_toml(path: str, manual: str) -> dict[str, Any]:
     """Parse a user's TOML file. Errors point to the documentation page `manual` for an example."""
     source = Source(path, UserError)
-    with open_file(path, source, wanted="a TOML file") as stream:
+    with open_file(path, source, wanted="a TOML file", extension=".toml") as stream:
         text = read_text(stream, source).removeprefix("\ufeff")
     try:
         return tomllib.loads(text)

@@ -155,7 +155,7 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
         advice = f"name {quote_path(str(owner.result))}, or its folder"
         raise ResultFileError(f"{quote_path(path)} is a run's own file, not a result; {advice}")
     source = Source(path, ResultFileError)
-    with open_file(path, source, wanted="a result file, or a folder of them") as stream:
+    with open_file(path, source, wanted="a result file, or a folder of them", extension=".json") as stream:
         if _has_sample_lines(path):
             loaded.results.append(read_sample_lines(stream, source))
             return

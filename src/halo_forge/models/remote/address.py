@@ -66,7 +66,7 @@ def read_urls(value: str, option: str) -> list[str]:
     if value.startswith("@"):
         source = Source(f"{option} {value}", ModelError)
         path = os.path.expanduser(value.removeprefix("@"))  # a shell does not expand @~/servers.txt
-        with open_file(path, source, wanted="a file with a server's address on each line") as stream:
+        with open_file(path, source, wanted="a file with a server's address on each line", extension=".txt") as stream:
             urls = [line.strip() for line in read_text(stream, source).removeprefix("\ufeff").splitlines()]
         urls = [line for line in urls if line]
         if not urls:

@@ -85,7 +85,7 @@ class _File(_Section):
 def read_config(file: str) -> AgentConfig:
     """Read the configuration in a file. Raises `UserError` if the file is unreadable or invalid."""
     source = Source(f"--agent-config {file}", UserError)
-    with open_file(file, source, wanted="a YAML file of mini-swe-agent") as stream:
+    with open_file(file, source, wanted="a YAML file of mini-swe-agent", extension=".yaml") as stream:
         text = read_text(stream, source)
     try:
         content = yaml.safe_load(text)
