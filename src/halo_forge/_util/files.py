@@ -254,12 +254,11 @@ def read_toml(path: str, manual: str) -> dict[str, Any]:
 
 def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterator[Item]:
     """Yield the items of a file that is one JSON list, whose first line is `first_line`."""
-    limit = MAX_LINE_BYTES - len(first_line)
-    rest = _read(stream.read, limit + 1, source, line_number=1)
-    if len(rest) > limit:
+    raw = first_line + _read(stream.read, MAX_LINE_BYTES + 1 if source.limits_lines else _ALL, source)
+    if source.limits_lines and len(raw) > MAX_LINE_BYTES:
         message = f"a list of more than {MAX_LINE_BYTES // 1024**2} MB; write one object a line, as jq -c '.[]' does"
         raise source.invalid(message)
-    values, has_nan = _parse_json(_decode(first_line + rest, source, line_number=1), source)
+    values, has_nan = _parse_json(_decode(raw, source), source)
     for number, value in enumerate(values, 1):
         yield Item(number, value, unit="item", has_nan=has_nan)
 

@@ -1,10 +1,11 @@
 """Opening the files that the user names."""
 
+from io import BytesIO
 from pathlib import Path
 
 import pytest
 
-from halo_forge._util.files import Source, is_of_a_run, open_file, read_toml
+from halo_forge._util.files import Source, is_of_a_run, open_file, read_items, read_toml
 from halo_forge.errors import UserError
 from halo_forge.store import RunFiles
 
@@ -33,3 +34,19 @@ def test_only_the_names_that_a_run_writes_are_of_a_run(tmp_path: Path) -> None:
     files.run.touch()
     assert all(is_of_a_run(str(path)) for path in files.all())
     assert not any(is_of_a_run(str(tmp_path / name)) for name in ("x.jsonl", "x.sft.jsonl", "y.samples.jsonl"))
+
+
+def test_a_wrong_byte_in_a_list_is_not_blamed_on_its_first_line() -> None:
+    with pytest.raises(UserError, match=r"^p\.json: not UTF-8 \(byte 7 is 0xe9\)"):
+        list(read_items(BytesIO(b'[\n"caf\xe9"]'), Source("p.json", UserError)))
+
+
+@pytest.mark.parametrize("content", [b'["a long line", 2]', b'[\n"a long line", 2]'])
+def test_the_list_of_a_published_set_may_have_any_size(
+    content: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("halo_forge._util.files.MAX_LINE_BYTES", 5)
+    (tmp_path / "p.json").write_bytes(content)
+    source = Source(str(tmp_path / "p.json"), UserError, limits_lines=False)
+    with open_file(source.name, source) as stream:
+        assert [item.data for item in read_items(stream, source)] == ["a long line", 2]
