@@ -264,6 +264,11 @@ def _sync_entry(path: Path) -> None:
         sync(path.parent)
 
 
+def is_regular_file(path: Path) -> bool:
+    """False for /dev/stdout, even while it is redirected to a file, because `atomic_write` would replace the link."""
+    return path.is_file() and not (path.is_symlink() and os.readlink(path).startswith("/proc/"))
+
+
 def has_content(path: Path) -> bool:
     return path.exists() and path.stat().st_size > 0
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.store.files import backup_path, store_errors
+from halo_forge.store.files import backup_path, is_regular_file, store_errors
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject
 
@@ -63,7 +63,7 @@ class Output:
         return None if is_empty or self.is_ours() else "exists, and is not recognised as an earlier output of this kind"
 
     def _has_right_type(self) -> bool:
-        return self.path.is_dir() if self.is_folder else self.path.is_file()
+        return self.path.is_dir() if self.is_folder else is_regular_file(self.path)
 
 
 def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
@@ -87,7 +87,7 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
             if not outer.is_folder:
                 raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; {advice}")
         if (obstacle := output.obstacle()) is not None:
-            is_movable = output.path.is_file() or output.path.is_dir()  # and not a device, such as /dev/null
+            is_movable = is_regular_file(output.path) or output.path.is_dir()  # and not a device, such as /dev/null
             raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}{advice}")
 
 

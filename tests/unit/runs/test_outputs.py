@@ -156,3 +156,10 @@ def test_an_extended_run_keeps_its_whole_name_and_the_order_of_its_samples() -> 
     assert run(output="v1.5", results_jsonl=True)[0].name == "v1.5"
     lines = [(line["task_id"], line["passed"]) for line in read_lines("v1.5_results.jsonl")]
     assert lines == [("a", True), ("a", True), ("b", True), ("b", False)]
+
+
+@pytest.mark.parametrize("option", ["output", "html"])
+def test_a_link_like_dev_stdout_is_refused_even_if_it_leads_to_an_empty_file(option: str) -> None:
+    with Path("redirected").open("wb") as file:
+        Path("stdout").symlink_to(f"/proc/self/fd/{file.fileno()}")
+        assert refusal(run, **{option: "stdout"}) == f"stdout is not a regular file; choose another --{option}"
