@@ -14,7 +14,7 @@ import os
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import StoreError, UserError, quote_path
@@ -51,8 +51,9 @@ class Output:
 
     def obstacle(self) -> str | None:
         """Why what is at the path must stay as it is; ``None`` if it is missing, empty or ours."""
-        if not os.path.lexists(self.path):
-            return None
+        if not os.path.lexists(self.path):  # but "new/../x" is x as soon as the command has made the folder "new"
+            real_path = _real(self.path)
+            return replace(self, path=real_path).obstacle() if os.path.exists(real_path) else None
         if not self._has_right_type():
             if self.is_folder:
                 return "is not a folder"

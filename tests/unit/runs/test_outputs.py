@@ -163,3 +163,9 @@ def test_a_link_like_dev_stdout_is_refused_even_if_it_leads_to_an_empty_file(opt
     with Path("redirected").open("wb") as file:
         Path("stdout").symlink_to(f"/proc/self/fd/{file.fileno()}")
         assert refusal(run, **{option: "stdout"}) == f"stdout is not a regular file; choose another --{option}"
+
+
+def test_a_path_through_a_folder_that_is_still_to_be_made_replaces_no_file() -> None:
+    Path("mine.html").write_text("mine")
+    assert refusal(run, html="new/../mine.html").startswith("new/../mine.html exists, and is not recognised")
+    assert Path("mine.html").read_text() == "mine"
