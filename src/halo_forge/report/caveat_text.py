@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import IntEnum
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from rich.text import Text
 
-from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.comparison.types import caveat_lines
 from halo_forge.types import Caveat
+
+if TYPE_CHECKING:
+    from halo_forge.comparison import Comparison, Leaderboard
 
 
 class Severity(IntEnum):
@@ -91,6 +92,8 @@ def lines_of(caveats: Iterable[Caveat]) -> list[CaveatLine]:
 
 def named_caveat_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
     """The lines for the caveats of several results, each of which comes with its result's name."""
+    from halo_forge.comparison.types import caveat_lines  # slow to import, and a single run does not need it
+
     listed = list(caveats)
     lines = [
         CaveatLine(severity, sentence)
