@@ -104,8 +104,8 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str, extensio
 
 
 def is_of_a_run(path: str) -> bool:
-    """Whether a file has the name of a stored run's result, or of a companion file such as ``x.hardware.jsonl``."""
-    return os.path.exists(_RUN_SUFFIX.sub("", path) + ".run.json")
+    """Whether `path` is the result file of a stored run, or a companion file such as ``x.hardware.jsonl``."""
+    return os.path.isfile(path) and os.path.exists(_RUN_SUFFIX.sub("", path) + ".run.json")
 
 
 def _missing_file_message(path: str, names: Sequence[str], wanted: str, extension: str) -> str:

@@ -31,9 +31,12 @@ def test_only_a_file_of_the_expected_kind_is_suggested_for_a_missing_one(tmp_pat
 
 def test_only_the_names_that_a_run_writes_are_of_a_run(tmp_path: Path) -> None:
     files = RunFiles.of(tmp_path / "x.json")
-    files.run.touch()
+    others = [tmp_path / name for name in ("x.jsonl", "x.sft.jsonl", "y.samples.jsonl")]
+    for path in (*files.all(), *others):
+        path.touch()
     assert all(is_of_a_run(str(path)) for path in files.all())
-    assert not any(is_of_a_run(str(tmp_path / name)) for name in ("x.jsonl", "x.sft.jsonl", "y.samples.jsonl"))
+    assert not any(is_of_a_run(str(path)) for path in others)
+    assert not is_of_a_run(str(tmp_path / "x"))  # such as the name of a built-in set
 
 
 def test_a_wrong_byte_in_a_list_is_not_blamed_on_its_first_line() -> None:
