@@ -33,12 +33,8 @@ _End = tuple[Any, HaloForgeError | None]  # the child's last message: what the t
 
 
 def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
-    """Like `halo_forge.runs.execute.execute`, in a child process. A model that is a function runs in this thread.
-
-    See `call_in_child` for errors.
-    """
-    function = spec.model if callable(spec.model) else None
-    result: Result = call_in_child("halo_forge.runs.execute:execute", spec, listener, cancel, function)
+    """Like `halo_forge.runs.execute.execute`, by `call_in_child`."""
+    result: Result = call_in_child("halo_forge.runs.execute:execute", spec, listener, cancel)
     return result
 
 
@@ -47,23 +43,20 @@ def picklable(spec: RunSpec) -> RunSpec:
     return spec.model_copy(update={"model": str}) if callable(spec.model) else spec
 
 
-def call_in_child(
-    task: str, argument: object, listener: Listener, cancel: threading.Event, function: ModelFunction | None = None
-) -> Any:
+def call_in_child(task: str, argument: object, listener: Listener, cancel: threading.Event) -> Any:
     """Call ``task(argument, listener, cancel)`` in a child process, and return its value.
 
-    `listener` and `function` run in this thread. An exception in them, or a `KeyboardInterrupt`, stops the task as
-    `cancel` does, and is then raised again. A second `KeyboardInterrupt` kills the task.
+    `listener` runs in this thread, and so does a model that is a function. An exception in them stops the task as
+    `cancel` does, and is then raised again. So does a `KeyboardInterrupt`, but a second one kills the task.
 
     Args:
         task: ``MODULE:FUNCTION``. Only the child imports the module.
-        function: the model of a `RunSpec`, if it is a Python function. The child calls it through the connection.
-            A task that never calls its model, such as a dry run, needs none.
 
     Raises:
         RunKilled: the process ended without a result. Finished work is kept.
     """
     require_linux()
+    function = argument.model if isinstance(argument, RunSpec) and callable(argument.model) else None
     child, connection = start_connected("halo_forge.runs.child", task)
     process = child.process
     with connection, child:
