@@ -10,7 +10,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from halo_forge._util.files import Source, is_of_a_run, open_file, read_text, stem
+from halo_forge._util.files import Source, open_file, read_text, stem
 from halo_forge._util.text import natural_sort_key
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results import swe_bench
@@ -120,11 +120,6 @@ def is_unordered(sources: Sequence[ResultSource]) -> bool:
     """Whether the results come in the order of their files' names, and not in one that the user chose."""
     is_one_folder = len(sources) == 1 and not isinstance(sources[0], Result) and os.path.isdir(sources[0])
     return is_one_folder or is_shell_pattern(sources)
-
-
-def is_result_or_companion(path: str) -> bool:
-    """Whether a file is a result, or another file of a run. None of them is a problem set or training data."""
-    return starts_like_result(Path(path)) or is_of_a_run(path)
 
 
 def unfinished_run(path: str) -> RunFiles | None:

@@ -14,6 +14,7 @@ from itertools import groupby, islice
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
+from halo_forge._util.files import is_of_a_run
 from halo_forge.errors import StoreError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
@@ -24,7 +25,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.results.find import is_result_or_companion
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
@@ -119,7 +120,7 @@ def _train(
     cancel: threading.Event,
 ) -> JSONObject:
     """Read the data and train on it. Returns the metrics for ``sft.json``."""
-    if is_result_or_companion(str(spec.data)):
+    if is_of_a_run(str(spec.data)) or starts_like_result(Path(spec.data)):
         raise UserError(f"--data {spec.data} is the output of a run; write training data with halo-forge data export")
 
     paths = SftPaths(Path(spec.output))

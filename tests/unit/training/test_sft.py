@@ -273,7 +273,8 @@ def test_the_files_of_a_run_are_no_training_data(tmp_path: Path, name: str) -> N
     """The samples have a column ``text``, so their answers would be learned without any prompt."""
     (tmp_path / "qwen2.5").write_text(json.dumps({"total": 1, "passed": 1, "pass_at_k": {}}, indent=2))
     (tmp_path / "qwen2.5.run.json").write_text('{"problems": {}}')
-    (tmp_path / "qwen2.5.samples.jsonl").write_text('{"problem_id": "a", "index": 0, "text": "echo ok"}\n')
+    for texts in ("qwen2.5.samples.jsonl", "qwen2.5.generated.jsonl"):
+        (tmp_path / texts).write_text('{"problem_id": "a", "index": 0, "text": "echo ok"}\n')
     spec = SftSpec(model="m", data=tmp_path / name, output=tmp_path / "sft")
 
     unused: Any = object()

@@ -14,7 +14,7 @@ from halo_forge._util.files import is_of_a_run
 from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
-from halo_forge.results.find import is_result_or_companion
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.inputs import read_ids
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
@@ -94,7 +94,7 @@ def _rows_of_results(
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
-    if is_result_or_companion(name):
+    if is_of_a_run(name) or starts_like_result(Path(name)):
         raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
     for option in map(option_of, sorted(spec.model_fields_set & {"seed", "per_problem"})):
         listener(Note(f"note: {option} has no effect, because --format {spec.format} exports no answers"))
