@@ -16,7 +16,6 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.common_failure import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
-from halo_forge.runs.fields import Shard
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_regular_file, store_errors
@@ -192,8 +191,7 @@ def sample_results_output(spec: RunSpec, result: Path) -> Output:
         named_after = named_after.resolve()
     name = stem(named_after.name)
     if spec.samples_file is not None and spec.shard is not None:  # all shards read the same samples file
-        shard = Shard.parse(spec.shard)
-        name += f"-{shard.number}-of-{shard.parts}"
+        name += "-" + spec.shard.replace("/", "-of-")
     file = named_after.with_name(f"{name}_results.jsonl")
     if os.path.exists(file.parent) and not os.access(file.parent, os.W_OK):
         raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
