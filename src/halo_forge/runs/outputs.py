@@ -16,10 +16,9 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.common_failure import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
-from halo_forge.runs.fields import Shard
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
-from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, store_errors
+from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_regular_file, store_errors
 from halo_forge.store.lines import decode_line, intact_lines, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
@@ -192,8 +191,7 @@ def sample_results_output(spec: RunSpec, result: Path) -> Output:
         named_after = named_after.resolve()
     name = stem(named_after.name)
     if spec.samples_file is not None and spec.shard is not None:  # all shards read the same samples file
-        shard = Shard.parse(spec.shard)
-        name += f"-{shard.number}-of-{shard.parts}"
+        name += "-" + spec.shard.replace("/", "-of-")
     file = named_after.with_name(f"{name}_results.jsonl")
     if os.path.exists(file.parent) and not os.access(file.parent, os.W_OK):
         raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
@@ -249,7 +247,7 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     if str(user_path).endswith("/") or not path.name:  # "." has no name
         return path / f"{name}.json"
 
-    is_device = os.path.exists(path) and not (path.is_file() or path.is_dir())  # such as /dev/null; refused later
+    is_device = os.path.exists(path) and not (is_regular_file(path) or path.is_dir())  # `declare` refuses it
     file = path if path.suffix or is_device else path.with_name(f"{path.name}.json")
     has_run = os.path.exists(file.with_name(f"{result_name(file)}.run.json"))
     # A stored run is resumed, even if a directory of the same name exists by now.

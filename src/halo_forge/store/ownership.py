@@ -14,11 +14,11 @@ import os
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.store.files import backup_path, store_errors
+from halo_forge.store.files import backup_path, is_regular_file, store_errors
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject
 
@@ -51,8 +51,9 @@ class Output:
 
     def obstacle(self) -> str | None:
         """Why what is at the path must stay as it is; ``None`` if it is missing, empty or ours."""
-        if not os.path.lexists(self.path):
-            return None
+        if not os.path.lexists(self.path):  # but "new/../x" is x as soon as the command has made the folder "new"
+            real_path = _real(self.path)
+            return replace(self, path=real_path).obstacle() if os.path.exists(real_path) else None
         if not self._has_right_type():
             if self.is_folder:
                 return "is not a folder"
@@ -63,7 +64,7 @@ class Output:
         return None if is_empty or self.is_ours() else "exists, and is not recognised as an earlier output of this kind"
 
     def _has_right_type(self) -> bool:
-        return self.path.is_dir() if self.is_folder else self.path.is_file()
+        return self.path.is_dir() if self.is_folder else is_regular_file(self.path)
 
 
 def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
@@ -87,7 +88,7 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
             if not outer.is_folder:
                 raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; {advice}")
         if (obstacle := output.obstacle()) is not None:
-            is_movable = output.path.is_file() or output.path.is_dir()  # and not a device, such as /dev/null
+            is_movable = is_regular_file(output.path) or output.path.is_dir()  # and not a device, such as /dev/null
             raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}{advice}")
 
 
