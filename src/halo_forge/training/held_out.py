@@ -5,15 +5,11 @@ A few duplicates are left out with a note. Many are a mistake in the command, an
 
 from __future__ import annotations
 
-import os
-import re
 from collections.abc import Container, Sequence
 from dataclasses import replace
 
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
-from halo_forge.problems import infilling, load_problems, mbxp, problem_set_names, swe_bench
-from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
-from halo_forge.problems.exercism import polyglot
+from halo_forge.problems import load_problems, mbxp
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.training.split import Split, overlap
 from halo_forge.types import Problem
@@ -23,13 +19,6 @@ TRAINING_SETS = {"demo": "demo-train", **mbxp.TRAINING_SETS}
 """Maps each set that is only for testing to the set that is trained on instead."""
 
 _FEW = 0.2  # the largest share of a part that may be left out
-
-
-def is_known_set(name: str) -> bool:
-    """Whether `name` is that of a problem set, such as ``apps:train``, and of no file."""
-    known = (*problem_set_names(), mbxp.NAME, infilling.NAME, polyglot.NAME, *swe_bench.SETS, *BENCHMARKS, *DATA_SETS)
-    families = {re.split("[@:]", other)[0] for other in known}
-    return re.split("[@:]", name)[0] in families and not os.path.exists(name)
 
 
 def refuse_test_set(option: str, name: str) -> None:

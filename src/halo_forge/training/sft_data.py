@@ -38,6 +38,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fields import Characters, StrictRecord, Text, checked
 from halo_forge.problems.fingerprints import Fingerprint
+from halo_forge.problems.registry import is_known_set
 from halo_forge.problems.rows import TEST_COLUMNS, has_tests
 from halo_forge.training.conversations import (
     THOUGHT,
@@ -49,7 +50,7 @@ from halo_forge.training.conversations import (
     without_end,
 )
 from halo_forge.training.examples import Example, with_end
-from halo_forge.training.held_out import is_known_set, refuse_test_set
+from halo_forge.training.held_out import refuse_test_set
 from halo_forge.training.sft_rows import (
     COLUMNS,
     NAME_COLUMNS,

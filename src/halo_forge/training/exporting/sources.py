@@ -22,7 +22,7 @@ from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
-from halo_forge.problems.registry import SET_FILE, names, set_name
+from halo_forge.problems.registry import SET_FILE, is_known_set, names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, lacks_tries, with_stored_ids
 from halo_forge.results.find import entries_under
@@ -33,7 +33,7 @@ from halo_forge.runs.outputs import safe_name
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
-from halo_forge.training.held_out import TRAINING_SETS, is_known_set, without_own_tests
+from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
 from halo_forge.training.plan import RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
