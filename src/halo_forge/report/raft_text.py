@@ -248,7 +248,7 @@ def _too_long_sentence(cycle: Cycle) -> str:
 
 def _about_tests(run: RaftRun) -> Iterator[str]:
     test = run.tests[BASELINE]
-    each = pluralise(test.generated // max(1, test.problems), "sample")
+    each = pluralise(run.plan["tested"]["samples"], "sample")
     warning = ""
     if test.problems < FEW_TEST_PROBLEMS:
         warning = f" With fewer than {FEW_TEST_PROBLEMS}, a real gain is hard to tell from luck."

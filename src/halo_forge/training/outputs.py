@@ -14,7 +14,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.ownership import Output, beside, document_with, lines_with, read_document
 from halo_forge.training import done_marker
 from halo_forge.training.job import FIGURES
-from halo_forge.training.plan import SPLITS, CyclePaths, RunPaths
+from halo_forge.training.plan import SPLITS, CyclePaths, RunPaths, phase_record
 
 _IS_FIGURES = document_with("examples", "steps", "sum_lr")
 _CYCLE_NAME = re.compile(r"cycle_\d+")
@@ -59,7 +59,7 @@ def _is_exported_here(paths: CyclePaths, file: Path) -> bool:
 
 
 def phase_outputs(result: Path) -> list[Output]:
-    return [*run_outputs(result), *official_outputs(result)]
+    return [*run_outputs(result), *official_outputs(result), Output(phase_record(result), lines_with("samples"))]
 
 
 def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:

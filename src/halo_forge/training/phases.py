@@ -30,17 +30,18 @@ from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT
+from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
-from halo_forge.store.lines import decode_judged, encode_document, intact_lines
+from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, memory_advice
-from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
+from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher, teacher_errors
 from halo_forge.types import Feedback, JSONObject, PromptStyle
@@ -241,7 +242,7 @@ class PhaseRunner:
             one_try: give each sample a single try, even if the plan allows more.
 
         Raises:
-            PhaseFailed: samples are missing or not judged; `listener` was told why.
+            PhaseFailed: samples are missing, or lack verdicts that they may still get; `listener` was told why.
             Cancelled: the run was stopped.
         """
         if self._is_done(output):
@@ -310,6 +311,7 @@ class PhaseRunner:
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
         spec_class = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
+        is_repeated = is_complete(output, allow_unjudged=True)
 
         try:
             result = self._run(spec, rounds)
@@ -317,9 +319,29 @@ class PhaseRunner:
             result = self._run(spec.model_copy(update={"rejudge": True}), rounds)
         if result.total_missing:
             raise PhaseFailed(f"{output} is not complete")
+        record: JSONObject = {"samples": _count_samples(RunFiles.of(output).samples)}  # the result lacks later rounds
         if result.total_unscored and not for_training:
+            record |= {"unscored": result.total_unscored, "problems": self._left_out(spec, result, is_repeated)}
+        files.atomic_write(phase_record(output), [encode_line(record)])
+
+    def _left_out(self, spec: RunSpec, result: Result, is_repeated: bool) -> list[str]:
+        """The held-out problems that stay without some verdicts. Raises `PhaseFailed` unless their errors are lasting.
+
+        An error is lasting if the user has resumed this phase because of it, or an earlier phase of the same problem.
+        """
+        if result.unscored > result.samples.total:
             advice = "a problem with broken tests has to be left out of a new run, see halo-forge data check"
-            raise PhaseFailed(f"{output} is not complete ({advice})")
+            raise PhaseFailed(f"{spec.output} is not complete ({advice})")
+
+        judged = {name for name, count in (result.problems or {}).items() if count.n == spec.samples}
+        names = [name for name in read_ids(spec.only) or () if name not in judged]
+        records = (record for file in self.paths.root.rglob("*.phase") for record in intact_lines(file, decode_line))
+        known = {name for record in records for name in record.get("problems", ())}
+        is_known = known.issuperset(names) and result.total_unscored == result.unscored  # not of a later try
+        if not (is_repeated or is_known):
+            raise PhaseFailed(f"{spec.output} is not complete (samples that again get no verdict are left out)")
+        self.listener(Note("note: these errors have occurred before, so the run continues without those verdicts"))
+        return names
 
     def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
         try:
@@ -330,20 +352,26 @@ class PhaseRunner:
             raise PhaseFailed(f"{spec.output} is not complete: {killed}") from killed
 
 
-def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:
-    """Whether the result file exists, and every sample is stored and, unless `allow_unjudged`, judged."""
+def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool = False) -> bool:
+    """Whether a phase has a readable result, and every sample is still stored, and is judged or left out for good."""
     try:
         data = json.loads(result.read_bytes())
+        record = next(intact_lines(phase_record(result), decode_line), {})  # earlier releases wrote none
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
-        return missing == 0 and (allow_unjudged or unscored == 0) and _has_all_samples(RunFiles.of(result), data)
+        is_judged = allow_unjudged or unscored <= record.get("unscored", 0)
+        return missing == 0 and is_judged and (allow_lost or _has_all_samples(RunFiles.of(result), data, record))
     except (OSError, ValueError, KeyError):
         return False
 
 
-def _has_all_samples(run: RunFiles, result: JSONObject) -> bool:
-    """Whether the samples that a result counts are still there. A file of them may have been deleted or damaged."""
-    counts = {run.samples: result.get("samples", {}).get("total", 0)}
+def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> bool:
+    """Whether the samples that a phase had are still there. A file of them may have been deleted or damaged."""
+    counts = {run.samples: record.get("samples") or result.get("samples", {}).get("total", 0)}
     for number, later in result.get("later_tries", {}).items():
         counts[run.of_try(Feedback.ERRORS, int(number)).samples] = later["samples"]
-    return all(sum(1 for _ in intact_lines(file, decode_judged)) >= count for file, count in counts.items())
+    return all(_count_samples(file) >= count for file, count in counts.items())
+
+
+def _count_samples(file: Path) -> int:
+    return sum(1 for _ in intact_lines(file, decode_judged))

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from halo_forge.runs.spec import RunSettings
+from halo_forge.store import RunFiles
 from halo_forge.training.enums import Control, References
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
 from halo_forge.training.select import SelectionRules
@@ -126,6 +127,11 @@ class Plan:
     def trained_on(self) -> str:
         """The problem set that is trained on."""
         return self.prompts if self.train_prompts is None else self.train_prompts
+
+
+def phase_record(result: Path) -> Path:
+    """The file that says how a sampling phase ended: with how many samples, and which verdicts it does without."""
+    return RunFiles.of(result).companion(".phase")
 
 
 @dataclass(frozen=True, slots=True)

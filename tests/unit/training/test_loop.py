@@ -49,7 +49,8 @@ from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
 from support.comparing import write_result
 from support.rafting import WRONG, candidate, problem
-from support.running import Events, write_lines, write_problems
+from support.running import UNJUDGEABLE, Events, write_answers, write_lines, write_problems
+from support.running import problem as problem_row
 
 PLAN = Plan(
     "m",
@@ -709,3 +710,58 @@ def test_a_selected_cycle_is_resumed_if_its_result_or_its_samples_were_cut(
     result.with_name(NAME).write_text('{"files": {}}')
     cycles(replace(PLAN, revision=1, cycles=1 if is_result_cut else 2), tmp_path).draw(1)
     assert len(specs) == 1
+
+
+def test_lost_samples_are_drawn_again_for_a_deleted_cycle_before_a_finished_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
+    for done in map(RunPaths(tmp_path).cycle, (1, 3)):
+        done.root.mkdir(exist_ok=True)
+        (done.root / NAME).write_text('{"files": {}}')
+    cycles(replace(PLAN, revision=1), tmp_path).draw(1)
+    assert len(specs) == 1
+
+
+SCRIPTED = RunSettings(workers=1, hardware_metrics=False)
+
+
+@pytest.mark.slow
+def test_a_phase_that_has_lost_a_later_round_is_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_problems("a")
+    write_answers(a=["echo no"])
+    Path("ids").write_text("a\n")
+    sampling, files = runner(replace(PLAN, train_prompts="p.jsonl"), tmp_path), RunFiles.of(Path("r.json"))
+    rounds = Rounds(PLAN.rules, 8, {"a": set()}, set(), of_base=False)
+    for _ in ("a new phase", "one without its last sample"):
+        assert not is_complete(files.result)
+        sampling.sample_teacher(
+            Teacher("scripted:m.jsonl", SCRIPTED), PromptStyle.CHAT, Path("ids"), files.result, rounds
+        )
+        assert is_complete(files.result)
+        assert strict_counts(files.result) == {"a": (8, 0)}
+        files.samples.write_text("".join(files.samples.read_text().splitlines(keepends=True)[:-1]))
+
+
+@pytest.mark.slow
+def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_lines("p.jsonl", [problem_row("a"), problem_row("b", **UNJUDGEABLE), problem_row("c", **UNJUDGEABLE)])
+    write_answers(**{name: ["echo ok"] for name in "abc"})
+    sampling = runner(replace(PLAN, settings=SCRIPTED), tmp_path)
+
+    def evaluate(ids: str, output: str) -> None:
+        Path("ids").write_text("\n".join(ids))
+        sampling.sample(Path("scripted:m.jsonl"), "p.jsonl", Path("ids"), Sampling(1, 0.7), 0, Path(output))
+        assert is_complete(Path(output))
+
+    with pytest.raises(PhaseFailed, match="again get no verdict"):
+        evaluate("ab", "baseline.json")
+    evaluate("ab", "baseline.json")
+    evaluate("ab", "final.json")
+    with pytest.raises(PhaseFailed, match="again get no verdict"):
+        evaluate("ac", "other.json")
+    with pytest.raises(PhaseFailed, match="data check"):
+        evaluate("b", "none.json")

@@ -24,7 +24,7 @@ from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
-from halo_forge.store import RunFiles, files
+from halo_forge.store import files
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
@@ -134,12 +134,12 @@ class Cycles:
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
-        is_selected = _kept_count(cycle_paths) and _is_readable(cycle_paths.samples)
-        is_needed = not done_marker.is_complete(self.paths.cycle(plan.cycles).root)  # later cycles train on them too
-        is_needed |= number == 1 and plan.control is not None and not done_marker.is_complete(self.paths.sham.root)
-        has_samples = files.has_content(RunFiles.of(cycle_paths.samples).samples)
-        is_lost = is_needed and not (has_samples and is_complete(cycle_paths.samples, allow_unjudged=True))
-        if is_selected and not is_lost and not runner.rejudges_earlier:
+        learners = [self.paths.cycle(later) for later in range(number, plan.cycles + 1)]
+        if number == 1 and plan.control is not None:
+            learners.append(self.paths.sham)
+        is_learned = all(done_marker.is_complete(learner.root) for learner in learners)
+        is_drawn = is_complete(cycle_paths.samples, allow_unjudged=True, allow_lost=is_learned)
+        if is_drawn and _kept_count(cycle_paths) and not runner.rejudges_earlier:
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
@@ -298,14 +298,6 @@ class Cycles:
         files.atomic_write(cycle_paths.record, [encode_document(record)])
         records = (cycle_paths.record.name, cycle_paths.examples.name, cycle_paths.selection.name)
         done_marker.mark_complete(cycle_paths.root, [ADAPTER, FINAL_MODEL, *records])
-
-
-def _is_readable(result: Path) -> bool:
-    """Whether a result exists. A copy of the folder may have cut it off."""
-    try:
-        return bool(json.loads(result.read_bytes()))
-    except (OSError, ValueError):
-        return False
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
