@@ -25,16 +25,17 @@ _SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_p
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
+_START = r"""(?<![\w'"`-])--"""  # not within a path such as models--owner--model, nor quoted by another program
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
 _VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
-_ADVISED_OPTION = re.compile(rf"--({'|'.join(_KEYS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
+_ADVISED_OPTION = re.compile(rf"{_START}({'|'.join(_KEYS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
 
 
 def for_teacher(advice: str) -> str:
     """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
     advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
     advice = advice.replace("use --samples", "use --train-samples")
-    advice = re.sub(r"--model(?![\w-])", "--teacher", advice)
+    advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
 
 

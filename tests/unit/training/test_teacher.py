@@ -37,6 +37,11 @@ def test_advice_for_the_teacher_names_options_of_the_training_commands(advice: s
     assert for_teacher(advice) == expected
 
 
+@pytest.mark.parametrize("text", ["hub/models--acme--model/x.gguf", "the server says: unknown argument '--top-k'"])
+def test_paths_and_quoted_options_are_not_reworded_for_the_teacher(text: str) -> None:
+    assert for_teacher(text) == text
+
+
 @pytest.mark.parametrize("model", ["http://user:secret@localhost/v1", "@missing.txt"])
 def test_a_wrong_address_is_blamed_on_the_teacher_once(model: str) -> None:
     with pytest.raises(UserError) as caught:
