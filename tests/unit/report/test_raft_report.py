@@ -141,7 +141,8 @@ def test_how_often_it_was_resumed(resumed: int, words: str | None, seconds: floa
 
 def test_few_test_problems_are_warned_of() -> None:
     data = summary()
-    data["test"]["baseline"] |= {"problems": 29, "generated": 29}
+    data["test"]["baseline"] |= {"problems": 29, "generated": 58}  # the other 29 problems have no verdict
+    data["plan"]["tested"]["samples"] = 1
     text = " ".join(sentences(read_run(data)))
     assert "Tested on 29 problems that no cycle trained on, 1 sample each. With fewer than 30" in text
     data["test"]["baseline"] |= {"problems": 30, "generated": 30}
