@@ -105,6 +105,18 @@ def test_the_advice_to_resume_does_not_start_over(
 
 
 @pytest.mark.slow
+def test_a_run_that_has_to_start_over_is_not_advised_to_resume(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
+) -> None:
+    def fail(*_: object) -> None:
+        raise PhaseFailed("the script has no answer; add one and start over (--fresh)")
+
+    monkeypatch.setattr(execute, "run", fail)
+    with pytest.raises(PhaseFailed, match=r"\(--fresh\)$"):
+        run_raft(request(tmp_path / "out"))
+
+
+@pytest.mark.slow
 def test_other_settings_are_refused_before_the_trial(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
 ) -> None:

@@ -286,6 +286,8 @@ def _run_cycles(
     try:
         return run(cycles, resume_count)
     except PhaseFailed as failed:
+        if "--fresh" in str(failed):  # a run that has to start over can't be resumed
+            raise
         raise PhaseFailed(f"{failed}; {HOW_TO_RESUME}") from failed
     finally:
         close_session(paths)
