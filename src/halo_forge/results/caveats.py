@@ -80,7 +80,8 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
         return result.caveats
-    symptoms = Symptoms(only_reasoning=Affected(result.tokens.thinking_cut))
+    tokens = result.tokens
+    symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=tokens.truncated > 0)
     return tuple(_all_caveats(_JudgedRun(result, (), symptoms), result.warnings))
 
 
@@ -559,7 +560,7 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
-    if is_for_thinking and not run.is_later_try and not run.result.tokens.truncated:  # it counts only first tries
+    if is_for_thinking and not run.symptoms.may_have_cut_thinking:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return "allow more with --think-budget"

@@ -70,6 +70,7 @@ class Symptoms:
     only_reasoning: Affected = field(default_factory=Affected)
     only_reasoning_in_full_context: int = 0
     """further such samples, which the server's context has cut"""
+    may_have_cut_thinking: bool = False  # whether the token limit may have ended any sample of `only_reasoning`
     cut_off: Affected = field(default_factory=Affected)
     """samples whose code the token limit has cut, unless they would never end"""
     no_main: Affected = field(default_factory=Affected)
@@ -150,6 +151,7 @@ class Symptoms:
             self.only_reasoning_in_full_context += 1
         else:
             self.only_reasoning.add(sample)
+            self.may_have_cut_thinking |= sample.finish_reason is not FinishReason.STOP
         self._text_hashes[sample.problem_id] = None  # the reasoning may be hidden, so equal texts prove nothing
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:

@@ -639,3 +639,21 @@ def test_a_problems_own_temperature_counts(of_run: float, own: float, expected: 
 )
 def test_a_command_beside_an_unlabelled_program_is_no_other_language(text: str, expected: list[Any]) -> None:
     assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == expected
+
+
+def test_no_budget_is_advised_because_another_answer_reached_the_token_limit() -> None:
+    thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
+    cut = judged(PROBLEMS[1], 0, Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
+    assert result([thought, cut]).caveats[0].advice.startswith("none reached the token limit")
+
+
+def with_second_try(first: JudgedSample, *second: JudgedSample) -> Result:
+    problems = ProblemSet("p", "here", (PROBLEMS[0],))
+    run = {**RUN, "samples": 1, "tries": 2, "sampling": {"temperature": 0, "max_tokens": 512}}
+    tries = [(1, first), *((2, one) for one in second)]
+    return with_tries(summarize(problems, [first], (1,), run, 1), problems.problems, tries, None)
+
+
+def test_no_budget_is_advised_for_a_later_try_that_stopped_thinking_by_itself() -> None:
+    thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
+    assert [caveat.advice[:12] for caveat in with_second_try(thought, thought).caveats] == ["none reached"] * 2
