@@ -22,7 +22,7 @@ from halo_forge.report.numbers import (
     format_significant,
 )
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.results.caveats import caveats_of, step_limit_advice
+from halo_forge.results.caveats import MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE, caveats_of, step_limit_advice
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
@@ -97,19 +97,19 @@ def next_steps(
         rerun: ``None`` if the current command did not generate the samples, and so lacks the options for that.
         has_page: whether the user already requested an HTML page, which shows the samples.
     """
-    if result.missing:  # the caveat already says how to resume, which is the only sensible next step
+    if result.total_missing:  # the caveat already says how to resume, which is the only sensible next step
         return
-    judged, tokens, sampling = result.samples.total, result.tokens, result.run.get("sampling")
+    judged, sampling = result.samples.total, result.run.get("sampling")
     if rerun and sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
-        if tokens.thinking_cut and any("--think-budget" in caveat.advice for caveat in result.caveats):
+        caveats = {caveat.kind: caveat for caveat in result.caveats}  # their advice says whether an option helps
+        if (thought := caveats.get("only_reasoning")) and thought.advice == MORE_THINKING_ADVICE:
             new_budget = advised_budget(limit + (budget or 0))
             output = _sibling_result(result, f"think-{new_budget}")
             options = {"--think-budget": str(new_budget), "--output": output}
-            yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", rerun(options)
-        helped = (caveat for caveat in result.caveats if "--max-tokens" in caveat.advice)  # not at a problem's limit
-        cut_samples = sum(caveat.samples or 0 for caveat in helped if caveat.kind == "cut_off")
-        if cut_samples > _CUT_THRESHOLD * judged:
+            yield f"let it think longer: {thought.samples} of {judged} samples got to no answer", rerun(options)
+        cut = caveats.get("cut_off")
+        if cut and cut.advice.startswith(MORE_TOKENS_ADVICE) and (cut.samples or 0) > _CUT_THRESHOLD * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result, f"tokens-{2 * limit}")}
             yield "let it write more", rerun(options)
     if rerun and result.can_continue and result.agent is not None:

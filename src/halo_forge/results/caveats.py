@@ -29,6 +29,7 @@ from halo_forge.types.languages import Language
 from halo_forge.verifiers.python.processes import runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
+MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
 _HIGH_TEMPERATURE = 1.5
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
@@ -563,11 +564,11 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
     if is_for_thinking and not run.symptoms.may_have_cut_thinking:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
-        return "allow more with --think-budget"
+        return MORE_THINKING_ADVICE
     has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in affected.problems}
     if len(has_own_limit) != 1:  # they differ, or they are not known, as for later tries and unfinished runs
-        return "allow more with --max-tokens, or with a problem's own max_tokens if it has one"
-    return "raise the problems' own max_tokens" if all(has_own_limit) else "allow more with --max-tokens"
+        return f"{MORE_TOKENS_ADVICE}, or with a problem's own max_tokens if it has one"
+    return "raise the problems' own max_tokens" if all(has_own_limit) else MORE_TOKENS_ADVICE
 
 
 def _ids(ids: Sequence[str]) -> str:

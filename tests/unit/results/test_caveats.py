@@ -657,3 +657,14 @@ def with_second_try(first: JudgedSample, *second: JudgedSample) -> Result:
 def test_no_budget_is_advised_for_a_later_try_that_stopped_thinking_by_itself() -> None:
     thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
     assert [caveat.advice[:12] for caveat in with_second_try(thought, thought).caveats] == ["none reached"] * 2
+
+
+def test_the_next_step_for_first_tries_does_not_follow_the_advice_for_later_ones() -> None:
+    thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
+    cut = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.LENGTH)
+    assert list(next_steps(with_second_try(thought, cut), "halo-forge", str, has_page=True)) == []
+
+
+def test_resuming_is_the_only_next_step_while_later_tries_are_missing() -> None:
+    found = with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER))
+    assert list(next_steps(found, "halo-forge", str, has_page=False)) == []
