@@ -34,6 +34,7 @@ from halo_forge.types import (
 )
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.types.project import Instance
+from support.running import RESUME
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
 RUN = {"model": {"name": "m"}, "problems": {"name": "p", "languages": ["cpp"]}, "sandbox": {"tier": "strict"}}
@@ -668,3 +669,9 @@ def test_the_next_step_for_first_tries_does_not_follow_the_advice_for_later_ones
 def test_resuming_is_the_only_next_step_while_later_tries_are_missing() -> None:
     found = with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER))
     assert list(next_steps(found, "halo-forge", str, has_page=False)) == []
+
+
+def test_the_advice_for_missing_samples_does_not_discard_those_of_a_fresh_run() -> None:
+    incomplete = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), all_right(), (1,), RUN, 21)
+    for found in (incomplete, with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER))):
+        assert [caveat.advice for caveat in found.caveats] == [RESUME]
