@@ -7,7 +7,7 @@ found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence, Sized
+from collections.abc import Callable, Container, Iterator, Sequence, Sized
 from dataclasses import dataclass, replace
 from itertools import islice
 
@@ -321,7 +321,7 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.only_reasoning).samples:
         subject = run.share(affected) if run.is_later_try else pluralise(affected.samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        advice = _more_tokens_advice(run, affected, is_for_thinking=True)
+        advice = _more_tokens_advice(run, affected.problems, is_for_thinking=True)
         yield Caveat("only_reasoning", what, advice, len(affected.problems) or None, affected.samples)
 
 
@@ -371,7 +371,7 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.cut_off).samples:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
-        yield _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected))
+        yield _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected.problems))
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -381,7 +381,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     other_format = "tools" if run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
-        fix_format = f"{replies} reached the token limit, so raise --max-tokens"
+        fix_format = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"
     elif run.result.setting("sampling", "agent", "program") is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
     elif has_sampling_options(run.result.run):
@@ -558,7 +558,7 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
     return Caveat(kind, what, advice, len(affected.problems), affected.samples)
 
 
-def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking: bool = False) -> str:
+def _more_tokens_advice(run: _JudgedRun, ids: Container[str], *, is_for_thinking: bool = False) -> str:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
@@ -566,7 +566,7 @@ def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return MORE_THINKING_ADVICE
-    has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in affected.problems}
+    has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in ids}
     if len(has_own_limit) != 1:  # they differ, or they are not known, as for later tries and unfinished runs
         return f"{MORE_TOKENS_ADVICE}, or with a problem's own max_tokens if it has one"
     return "raise the problems' own max_tokens" if all(has_own_limit) else MORE_TOKENS_ADVICE

@@ -675,3 +675,11 @@ def test_the_advice_for_missing_samples_does_not_discard_those_of_a_fresh_run() 
     incomplete = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), all_right(), (1,), RUN, 21)
     for found in (incomplete, with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER))):
         assert [caveat.advice for caveat in found.caveats] == [RESUME]
+
+
+@pytest.mark.parametrize(("own_limit", "advice"), [(None, "with --max-tokens"), (8, "the problems' own max_tokens")])
+def test_an_agents_cut_replies_name_the_limit_that_cut_them(own_limit: int | None, advice: str) -> None:
+    problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=own_limit))
+    cut = Episode(AgentFormat.TEXT, "", "", (Step("l", format_error="cut", is_cut=True),), Ending.FORMAT_ERRORS)
+    (caveat,) = result([judged(problem, 0, Outcome.WRONG_ANSWER, episode=cut)], [problem]).caveats
+    assert caveat.advice.endswith(advice)
