@@ -20,7 +20,6 @@ from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
 from halo_forge.types import (
-    Feedback,
     FinishReason,
     JSONObject,
     Outcome,
@@ -67,6 +66,7 @@ _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "
 _COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
 _INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
 _ADVISED_PENALTY = 1.1
+_CHAT_SETTINGS = ("stop_after_code", "thinking", "think_budget", "reasoning_effort")
 _MORE_TEXT = "_more_text_"  # stands for what the model would have written next
 _CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
 
@@ -186,11 +186,9 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return "check the prompts with which they were generated, or let benchmark run generate them"
     is_completion = has_completion_prompts(result.run)
     protocol = result.setting("protocol", "name")
-    needs_chat = {"--tries": result.max_tries > 1, "--stop-after-code": result.setting("sampling", "stop_after_code")}
-    needs_chat["--feedback"] = result.feedback is Feedback.FULL
-    for name in ("thinking", "think_budget", "reasoning_effort"):
-        needs_chat[option_of(name)] = result.setting("sampling", name) is not None
-    completion = "--prompt-style completion" + "".join(f" without {name}" for name, used in needs_chat.items() if used)
+    in_the_way = ["--tries", "--feedback"] if result.max_tries > 1 else []  # the options that need a chat
+    in_the_way += [option_of(name) for name in _CHAT_SETTINGS if result.setting("sampling", name) is not None]
+    completion = "--prompt-style completion" + (f" without {' or '.join(in_the_way)}" if in_the_way else "")
     if fault is AnswerFault.LOOPS:
         has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY
         option = "a higher --repetition-penalty" if has_penalty else f"--repetition-penalty {_ADVISED_PENALTY}"

@@ -115,8 +115,8 @@ def test_the_remedy_depends_on_the_prompts(text: str, style: str, revision: int,
 @pytest.mark.parametrize(
     ("settings", "option"),
     [
-        ({"tries": 2}, "--tries"),
-        ({"tries": 2, "feedback": "full"}, "--tries without --feedback"),
+        ({"tries": 2, "feedback": "errors"}, "--tries or --feedback"),
+        ({"tries": 2, "feedback": "full"}, "--tries or --feedback"),
         ({"sampling": {"stop_after_code": True}}, "--stop-after-code"),
         ({"sampling": {"thinking": False}}, "--thinking"),
         ({"sampling": {"think_budget": 99}}, "--think-budget"),
