@@ -33,7 +33,7 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
-from halo_forge.types.project import Instance
+from halo_forge.types.project import Instance, Project, Tree
 from support.running import RESUME
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
@@ -683,3 +683,14 @@ def test_an_agents_cut_replies_name_the_limit_that_cut_them(own_limit: int | Non
     cut = Episode(AgentFormat.TEXT, "", "", (Step("l", format_error="cut", is_cut=True),), Ending.FORMAT_ERRORS)
     (caveat,) = result([judged(problem, 0, Outcome.WRONG_ANSWER, episode=cut)], [problem]).caveats
     assert caveat.advice.endswith(advice)
+
+
+@pytest.mark.parametrize(
+    ("editable", "is_missing"), [("shop.py", False), ("src/shop/*.py", False), ("*.py", True), ("a/shop.py", True)]
+)
+def test_a_module_that_the_answer_had_to_write_is_no_missing_package(editable: str, is_missing: bool) -> None:
+    problems = [replace(problem, cases=(), project=Project(Tree(), (editable,), "true")) for problem in PROBLEMS]
+    detail = "no test was reported\nModuleNotFoundError: No module named 'shop'"
+    found = result([judged(problem, 0, Outcome.RUNTIME_ERROR, detail) for problem in problems], problems)
+    assert bool(found.missing_modules) is is_missing
+    assert any("--python" in caveat.advice for caveat in found.caveats) is is_missing
