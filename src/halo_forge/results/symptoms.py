@@ -198,7 +198,7 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _LANGUAGE_FAILURES:
         return None
     language = labelled_language(sample.text, problem.language)
-    if language in (None, problem.language, problem.language.info.close_to):
+    if problem.is_tree or language in (None, problem.language, problem.language.info.close_to):  # a tree may mix them
         return None
     blocks, _ = parse_blocks(strip_reasoning(sample.text) or "", problem.language)
     has_unlabelled_program = any(block.tag is None and extract_code(block.code, problem.language) for block in blocks)

@@ -694,3 +694,9 @@ def test_a_module_that_the_answer_had_to_write_is_no_missing_package(editable: s
     found = result([judged(problem, 0, Outcome.RUNTIME_ERROR, detail) for problem in problems], problems)
     assert bool(found.missing_modules) is is_missing
     assert any("--python" in caveat.advice for caveat in found.caveats) is is_missing
+
+
+def test_an_edit_of_a_projects_file_in_a_second_language_is_no_other_language() -> None:
+    problem = replace(PROBLEMS[0], cases=(), project=Project(Tree(), ("a.cpp", "b.js"), "true"))
+    found = result([judged(problem, 0, Outcome.COMPILE_ERROR, text="b.js\n```javascript\nx = (\n```")], [problem])
+    assert "other_language" not in [caveat.kind for caveat in found.caveats]
