@@ -22,7 +22,8 @@ _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before
 _MAX_REASON_CHARS = 200
 _SCRIPTS = (Language.PYTHON, Language.JAVASCRIPT, Language.PHP, Language.BASH)  # "compiling" only parses them
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^`']*[`']")  # 'x', "x", and a compiler's ‘x’, `x' or `x`
-_PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
+_BARE_NAME = r"[\w$]+(?=\(\)| is not defined| is not a function|: command not found)|(?<=undefined: )\w+"
+_NAME_OR_NUMBER = re.compile(rf"\S*[./]\w\S*|{_BARE_NAME}|\d+")  # paths, names without quotes, and numbers
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
 _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
     r"\s|$|.*[:,]$|# "  # an indented or empty line, "Traceback (…):" or "# package"
@@ -164,4 +165,4 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
 def _normalized(reason: str, entry_point: str | None) -> str:
     """The reason without names and numbers, so that it is equal for different programs. An exception's type stays."""
     without_name = reason if entry_point is None else re.sub(rf"\b{re.escape(entry_point)}\b", "…", reason)
-    return _PATH_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name)) + "".join(_EXCEPTION_TYPE.findall(reason))
+    return _NAME_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name)) + "".join(_EXCEPTION_TYPE.findall(reason))

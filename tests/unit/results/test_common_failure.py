@@ -252,3 +252,18 @@ def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) 
 def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> None:
     assert "upper and lower case, and white space" in str(found(WRONG, stdout="total\n{n}"))
     assert "white space" not in str(found(WRONG, stdout="total {n} \n\n")), "these spaces do not count"
+
+
+@pytest.mark.parametrize(
+    ("outcome", "detail"),
+    [
+        (RUNTIME, "ReferenceError: NAME is not defined"),
+        (RUNTIME, "TypeError: NAME is not a function"),
+        (RUNTIME, "TypeError: NAME() takes 0 positional arguments but 1 was given"),
+        (RUNTIME, "Fatal error: Uncaught Error: Call to undefined function NAME() in /tmp/main.php:1"),
+        (RUNTIME, "main.sh: line 1: NAME: command not found"),
+        (COMPILE, "./tests_test.go:4:155: undefined: NAME"),
+    ],
+)
+def test_a_name_without_quotes_is_ignored_although_it_is_no_entry_point(outcome: Outcome, detail: str) -> None:
+    assert found(outcome, *(detail.replace("NAME", name) for name in ("add", "sort_2", "isPrime"))) is not None
