@@ -41,7 +41,9 @@ _CRASH_PLACE = r"[ \t]*\^+\n?|thread '.* panicked at .*:"
 _CRASH = re.compile(rf"^(?:(?={_CRASH_STARTS})|(?:{_CRASH_PLACE})\n)(\S.*)", re.MULTILINE)
 _GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
-_HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
+_BEFORE_REASON = re.compile(  # an error that Python has handled, Java's wrapper of one, or the number of a case
+    r"(?s)\A(?:.*another exception occurred:|.*?ExceptionInInitializerError\nCaused by: |(?:case|test) \d+ of \d+: )"
+)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
 
@@ -121,7 +123,7 @@ def _more(key: str, own_limit: float | None) -> str:
 
 def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
-    detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
+    detail = _BEFORE_REASON.sub("", detail)
     tracebacks = detail.split("Traceback (most recent call last):")[1:]
     traceback = tracebacks[-1] if tracebacks else ""  # earlier ones are of errors that the program has handled
     exceptions = _EXCEPTION.findall(detail)

@@ -220,6 +220,11 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ("# command-line-arguments\n./main.go:{line}:2: ", "declared and not used: x", "missing return"),
         ("exit status 1\n/tmp/main.js:{line}\nf();\n^\n\n", "ReferenceError: f is not defined", "RangeError: too deep"),
         ('Exception in thread "main" java.lang.', "StackOverflowError", "NullPointerException"),
+        (
+            'exit status 1\nException in thread "main" java.lang.ExceptionInInitializerError\nCaused by: java.lang.',
+            "ArithmeticException: / by zero",
+            "NullPointerException",
+        ),
         ("ended by SIGABRT\nterminate called after throwing an instance of ", "'std::bad_alloc'", "'std::bad_cast'"),
         ("1 of 2 tests did not pass:\na.T{line}: did not run\n\n", "panic: nil map", "panic: divide by zero"),
         ("1 of 2 tests did not pass\ntests/a.py::test_{entry}: ", "KeyError: 1", "OSError: no"),
