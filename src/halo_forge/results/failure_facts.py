@@ -25,15 +25,18 @@ _MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
 _FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)  # "test_a.py::test_x: failed"
 # A heuristic for the usual commands. It matches "pip install x" and "curl https://…", but not "pip install .".
 _DOWNLOAD = re.compile(
-    r"""(?:^|[;&|(])[ \t]*+  # the start of a command
-    (?:(?:then|do|\w+=\S*+|sudo(?:[ ]-\w+)?|uv|timeout[ ]\w+|\S{0,300}python[\d.]*[ ]-m)[ ]+){0,4}  # its prefixes
-    (?: (?:\S{0,300}/)?pip[\d.]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
+    r"""(?:^|[;&|(])[ \t]*+  # the start of a command, and then its prefixes and its folder
+    (?:(?:if|then|elif|else|while|until|do|[!{]|\w+=\S*+|timeout[ ]\w+|conda[ ]run(?:[ ]-n[ ]\S+)?
+        |(?:sudo|env|time|nohup|xargs|uv|\S{0,300}python[\d.]*)(?:[ ]-\w+){0,3})[ ]+){0,6} (?:\S{0,300}/)?
+    (?: pip[\d.x]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
         (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-quiet)){0,5}[ ]/  # unless local
-          |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl|(?<!-r)[ ]['"]?\.))
-      | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|uv|go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
-        (?:install|update|add|sync|get|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
-      | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
-      | git[ ]+(?:fetch|pull)\b
+          |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl|(?<!-[rt])(?<!--target)[ ]['"]?\.))
+      | (?:apt|apt-get|apk|yum|dnf|conda|(?:micro)?mamba|uv|poetry|pipenv|pdm|p?npm|yarn|cargo|gem|bundle|composer
+          |go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
+        (?:install|update|add|require|sync|tidy|get|fetch|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
+      | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?
+        (?:(?:https?|ftp|git|ssh)://(?!localhost|127\.|0\.0\.0\.0|\[::1\])|git@|(?<!\S)[\w.-]+\.(?:com|org|net)(?![\w.]))
+      | git[ ]+(?:-C[ ]\S+[ ]+)?(?:fetch|pull|ls-remote)\b
     )""",
     re.MULTILINE | re.VERBOSE,
 )
