@@ -12,7 +12,7 @@ from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
-from halo_forge.results.symptoms import Affected, by_frequency, missing_package
+from halo_forge.results.symptoms import Affected, by_frequency, may_lack_package
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
@@ -136,7 +136,7 @@ def first_reason(detail: str) -> str:
 
 
 def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
-    if missing_package(problem, line):
+    if line.startswith("ModuleNotFoundError") and may_lack_package(problem, line):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
     if outcome is not Outcome.COMPILE_ERROR:
         return "check that the prompt asks for what the tests call and a sandbox allows (docs/reference/sandbox.md)"

@@ -156,12 +156,13 @@ class Symptoms:
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
+        may_need_package = verdict.outcome is Outcome.RUNTIME_ERROR and may_lack_package(problem, verdict.detail)
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
             self.filtered.add(sample)
-        elif verdict.outcome is Outcome.RUNTIME_ERROR and (module := missing_package(problem, verdict.detail)):
-            self.missing_modules[module].add(sample)
+        elif may_need_package and (match := _MISSING_MODULE.search(verdict.detail)):
+            self.missing_modules[match[1] or match[2]].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
         elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
@@ -176,14 +177,11 @@ class Symptoms:
             self.csharp_errors.add(sample)
 
 
-def missing_package(problem: Problem, error: str) -> str | None:
-    """The module whose import failed, if installing it could help. It can't if the answer had to write the module."""
-    if problem.has_all_packages or (match := _MISSING_MODULE.search(error)) is None:
-        return None
-    module = match[1] or match[2]
+def may_lack_package(problem: Problem, error: str) -> bool:
+    """Whether installing a package could fix a failed import. It can't if the answer had to write the module."""
     editable = () if problem.project is None else problem.project.editable
-    is_own = any(path.removeprefix("src/").startswith((f"{module}.py", f"{module}/")) for path in editable)
-    return None if is_own else module
+    own_modules = {path.removeprefix("src/").partition("/")[0].removesuffix(".py") for path in editable}
+    return not problem.has_all_packages and own_modules.isdisjoint(re.findall(r"No module named '(\w+)", error))
 
 
 def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:

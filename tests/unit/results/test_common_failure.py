@@ -272,3 +272,7 @@ def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> N
 )
 def test_a_name_without_quotes_is_ignored_although_it_is_no_entry_point(outcome: Outcome, detail: str) -> None:
     assert found(outcome, *(detail.replace("NAME", name) for name in ("add", "sort_2", "isPrime"))) is not None
+
+
+def test_another_environment_may_have_the_missing_part_of_a_package() -> None:
+    assert "--python" in str(found(RUNTIME, "ModuleNotFoundError: No module named 'sklearn.cross_validation'"))
