@@ -7,7 +7,7 @@ found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence, Sized
+from collections.abc import Callable, Container, Iterator, Sequence, Sized
 from dataclasses import dataclass, replace
 from itertools import islice
 
@@ -29,6 +29,8 @@ from halo_forge.types.languages import Language
 from halo_forge.verifiers.python.processes import runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
+MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
+_RESUME_ADVICE = "run the same command, without --fresh, to resume"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
 _HIGH_TEMPERATURE = 1.5
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
@@ -80,7 +82,8 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
         return result.caveats
-    symptoms = Symptoms(only_reasoning=Affected(result.tokens.thinking_cut))
+    tokens = result.tokens
+    symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=tokens.truncated > 0)
     return tuple(_all_caveats(_JudgedRun(result, (), symptoms), result.warnings))
 
 
@@ -117,7 +120,7 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
             lowest = result.samples.passed / progress.wanted
             highest = lowest + (result.missing + result.unscored) / progress.wanted
             what += f"; in the end, between {lowest:.1%} and {highest:.1%} will have passed"
-    advice = "run the same command again to resume" if progress.state is RunState.STOPPED else ""
+    advice = _RESUME_ADVICE if progress.state is RunState.STOPPED else ""
     yield Caveat("unfinished", what, advice, samples=None if progress.wanted is None else result.missing)
 
 
@@ -125,7 +128,7 @@ def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
     if (missing := run.result.missing) and run.result.unfinished is None:
         subject = pluralise(missing, "sample is", "samples are")
         what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case_suffix(run)}"
-        yield Caveat("incomplete", what, "run the same command again", samples=missing)
+        yield Caveat("incomplete", what, _RESUME_ADVICE, samples=missing)
 
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
@@ -182,7 +185,7 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
     if (missing := result.total_missing - result.missing) and result.unfinished is None:
         what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimate_note}"
-        yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
+        yield Caveat("incomplete_later", what, _RESUME_ADVICE, samples=missing)
     if unscored := result.total_unscored - result.unscored:
         what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimate_note}"
         advice = "their lines in the folder of tries say why"
@@ -318,7 +321,7 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.only_reasoning).samples:
         subject = run.share(affected) if run.is_later_try else pluralise(affected.samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        advice = _more_tokens_advice(run, affected, is_for_thinking=True)
+        advice = _more_tokens_advice(run, affected.problems, is_for_thinking=True)
         yield Caveat("only_reasoning", what, advice, len(affected.problems) or None, affected.samples)
 
 
@@ -368,7 +371,7 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.cut_off).samples:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
-        yield _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected))
+        yield _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected.problems))
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -378,7 +381,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     other_format = "tools" if run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
-        fix_format = f"{replies} reached the token limit, so raise --max-tokens"
+        fix_format = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"
     elif run.result.setting("sampling", "agent", "program") is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
     elif has_sampling_options(run.result.run):
@@ -555,18 +558,18 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
     return Caveat(kind, what, advice, len(affected.problems), affected.samples)
 
 
-def _more_tokens_advice(run: _JudgedRun, affected: Affected, *, is_for_thinking: bool = False) -> str:
+def _more_tokens_advice(run: _JudgedRun, ids: Container[str], *, is_for_thinking: bool = False) -> str:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
-    if is_for_thinking and not run.is_later_try and not run.result.tokens.truncated:  # it counts only first tries
+    if is_for_thinking and not run.symptoms.may_have_cut_thinking:
         return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
-        return "allow more with --think-budget"
-    has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in affected.problems}
+        return MORE_THINKING_ADVICE
+    has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in ids}
     if len(has_own_limit) != 1:  # they differ, or they are not known, as for later tries and unfinished runs
-        return "allow more with --max-tokens, or with a problem's own max_tokens if it has one"
-    return "raise the problems' own max_tokens" if all(has_own_limit) else "allow more with --max-tokens"
+        return f"{MORE_TOKENS_ADVICE}, or with a problem's own max_tokens if it has one"
+    return "raise the problems' own max_tokens" if all(has_own_limit) else MORE_TOKENS_ADVICE
 
 
 def _ids(ids: Sequence[str]) -> str:

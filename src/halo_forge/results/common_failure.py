@@ -12,7 +12,7 @@ from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
-from halo_forge.results.symptoms import Affected, by_frequency
+from halo_forge.results.symptoms import Affected, by_frequency, may_lack_package
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
@@ -22,7 +22,8 @@ _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before
 _MAX_REASON_CHARS = 200
 _SCRIPTS = (Language.PYTHON, Language.JAVASCRIPT, Language.PHP, Language.BASH)  # "compiling" only parses them
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^`']*[`']")  # 'x', "x", and a compiler's ‘x’, `x' or `x`
-_PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
+_BARE_NAME = r"[\w$]+(?=\(\)| is not defined| is not a function|: command not found)|(?<=undefined: )\w+"
+_NAME_OR_NUMBER = re.compile(rf"\S*[./]\w\S*|{_BARE_NAME}|\d+")  # paths, names without quotes, and numbers
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
 _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
     r"\s|$|.*[:,]$|# "  # an indented or empty line, "Traceback (…):" or "# package"
@@ -40,7 +41,9 @@ _CRASH_PLACE = r"[ \t]*\^+\n?|thread '.* panicked at .*:"
 _CRASH = re.compile(rf"^(?:(?={_CRASH_STARTS})|(?:{_CRASH_PLACE})\n)(\S.*)", re.MULTILINE)
 _GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
-_HANDLED_ERROR_OR_CASE = re.compile(r"\A(?:.*another exception occurred:|(?:case|test) \d+ of \d+: )", re.DOTALL)
+_BEFORE_REASON = re.compile(  # an error that Python has handled, Java's wrapper of one, or the number of a case
+    r"(?s)\A(?:.*another exception occurred:|.*?ExceptionInInitializerError\nCaused by: |(?:case|test) \d+ of \d+: )"
+)
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 
 
@@ -120,7 +123,7 @@ def _more(key: str, own_limit: float | None) -> str:
 
 def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
-    detail = _HANDLED_ERROR_OR_CASE.sub("", detail)
+    detail = _BEFORE_REASON.sub("", detail)
     tracebacks = detail.split("Traceback (most recent call last):")[1:]
     traceback = tracebacks[-1] if tracebacks else ""  # earlier ones are of errors that the program has handled
     exceptions = _EXCEPTION.findall(detail)
@@ -133,7 +136,7 @@ def first_reason(detail: str) -> str:
 
 
 def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
-    if line.startswith("ModuleNotFoundError"):
+    if line.startswith("ModuleNotFoundError") and may_lack_package(problem, line):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
     if outcome is not Outcome.COMPILE_ERROR:
         return "check that the prompt asks for what the tests call and a sandbox allows (docs/reference/sandbox.md)"
@@ -164,4 +167,4 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
 def _normalized(reason: str, entry_point: str | None) -> str:
     """The reason without names and numbers, so that it is equal for different programs. An exception's type stays."""
     without_name = reason if entry_point is None else re.sub(rf"\b{re.escape(entry_point)}\b", "…", reason)
-    return _PATH_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name)) + "".join(_EXCEPTION_TYPE.findall(reason))
+    return _NAME_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name)) + "".join(_EXCEPTION_TYPE.findall(reason))

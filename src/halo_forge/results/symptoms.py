@@ -70,6 +70,7 @@ class Symptoms:
     only_reasoning: Affected = field(default_factory=Affected)
     only_reasoning_in_full_context: int = 0
     """further such samples, which the server's context has cut"""
+    may_have_cut_thinking: bool = False  # whether the token limit may have ended any sample of `only_reasoning`
     cut_off: Affected = field(default_factory=Affected)
     """samples whose code the token limit has cut, unless they would never end"""
     no_main: Affected = field(default_factory=Affected)
@@ -150,16 +151,17 @@ class Symptoms:
             self.only_reasoning_in_full_context += 1
         else:
             self.only_reasoning.add(sample)
+            self.may_have_cut_thinking |= sample.finish_reason is not FinishReason.STOP
         self._text_hashes[sample.problem_id] = None  # the reasoning may be hidden, so equal texts prove nothing
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
-        may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not problem.has_all_packages
+        may_need_package = verdict.outcome is Outcome.RUNTIME_ERROR and may_lack_package(problem, verdict.detail)
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
             self.filtered.add(sample)
-        elif may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
+        elif may_need_package and (match := _MISSING_MODULE.search(verdict.detail)):
             self.missing_modules[match[1] or match[2]].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
@@ -175,6 +177,13 @@ class Symptoms:
             self.csharp_errors.add(sample)
 
 
+def may_lack_package(problem: Problem, error: str) -> bool:
+    """Whether installing a package could fix a failed import. It can't if the answer had to write the module."""
+    editable = () if problem.project is None else problem.project.editable
+    own_modules = {path.removeprefix("src/").partition("/")[0].removesuffix(".py") for path in editable}
+    return not problem.has_all_packages and own_modules.isdisjoint(re.findall(r"No module named '(\w+)", error))
+
+
 def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
     """Whether a sample failed because the model thought, and never answered."""
     has_other_cause = sample.finish_reason in (FinishReason.CONTEXT, FinishReason.FILTERED)
@@ -187,7 +196,7 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _LANGUAGE_FAILURES:
         return None
     language = labelled_language(sample.text, problem.language)
-    if language in (None, problem.language, problem.language.info.close_to):
+    if problem.is_tree or language in (None, problem.language, problem.language.info.close_to):  # a tree may mix them
         return None
     blocks, _ = parse_blocks(strip_reasoning(sample.text) or "", problem.language)
     has_unlabelled_program = any(block.tag is None and extract_code(block.code, problem.language) for block in blocks)

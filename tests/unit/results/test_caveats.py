@@ -33,7 +33,8 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
-from halo_forge.types.project import Instance
+from halo_forge.types.project import Instance, Project, Tree
+from support.running import RESUME
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
 RUN = {"model": {"name": "m"}, "problems": {"name": "p", "languages": ["cpp"]}, "sandbox": {"tier": "strict"}}
@@ -639,3 +640,63 @@ def test_a_problems_own_temperature_counts(of_run: float, own: float, expected: 
 )
 def test_a_command_beside_an_unlabelled_program_is_no_other_language(text: str, expected: list[Any]) -> None:
     assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == expected
+
+
+def test_no_budget_is_advised_because_another_answer_reached_the_token_limit() -> None:
+    thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
+    cut = judged(PROBLEMS[1], 0, Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
+    assert result([thought, cut]).caveats[0].advice.startswith("none reached the token limit")
+
+
+def with_second_try(first: JudgedSample, *second: JudgedSample) -> Result:
+    problems = ProblemSet("p", "here", (PROBLEMS[0],))
+    run = {**RUN, "samples": 1, "tries": 2, "sampling": {"temperature": 0, "max_tokens": 512}}
+    tries = [(1, first), *((2, one) for one in second)]
+    return with_tries(summarize(problems, [first], (1,), run, 1), problems.problems, tries, None)
+
+
+def test_no_budget_is_advised_for_a_later_try_that_stopped_thinking_by_itself() -> None:
+    thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
+    assert [caveat.advice[:12] for caveat in with_second_try(thought, thought).caveats] == ["none reached"] * 2
+
+
+def test_the_next_step_for_first_tries_does_not_follow_the_advice_for_later_ones() -> None:
+    thought = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.STOP)
+    cut = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="<think>hm", finish_reason=FinishReason.LENGTH)
+    assert list(next_steps(with_second_try(thought, cut), "halo-forge", str, has_page=True)) == []
+
+
+def test_resuming_is_the_only_next_step_while_later_tries_are_missing() -> None:
+    found = with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER))
+    assert list(next_steps(found, "halo-forge", str, has_page=False)) == []
+
+
+def test_the_advice_for_missing_samples_does_not_discard_those_of_a_fresh_run() -> None:
+    incomplete = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), all_right(), (1,), RUN, 21)
+    for found in (incomplete, with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER))):
+        assert [caveat.advice for caveat in found.caveats] == [RESUME]
+
+
+@pytest.mark.parametrize(("own_limit", "advice"), [(None, "with --max-tokens"), (8, "the problems' own max_tokens")])
+def test_an_agents_cut_replies_name_the_limit_that_cut_them(own_limit: int | None, advice: str) -> None:
+    problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=own_limit))
+    cut = Episode(AgentFormat.TEXT, "", "", (Step("l", format_error="cut", is_cut=True),), Ending.FORMAT_ERRORS)
+    (caveat,) = result([judged(problem, 0, Outcome.WRONG_ANSWER, episode=cut)], [problem]).caveats
+    assert caveat.advice.endswith(advice)
+
+
+@pytest.mark.parametrize(
+    ("editable", "is_missing"), [("shop.py", False), ("src/shop/*.py", False), ("*.py", True), ("a/shop.py", True)]
+)
+def test_a_module_that_the_answer_had_to_write_is_no_missing_package(editable: str, is_missing: bool) -> None:
+    problems = [replace(problem, cases=(), project=Project(Tree(), (editable,), "true")) for problem in PROBLEMS]
+    detail = "no test was reported\nModuleNotFoundError: No module named 'shop'"
+    found = result([judged(problem, 0, Outcome.RUNTIME_ERROR, detail) for problem in problems], problems)
+    assert bool(found.missing_modules) is is_missing
+    assert any("--python" in caveat.advice for caveat in found.caveats) is is_missing
+
+
+def test_an_edit_of_a_projects_file_in_a_second_language_is_no_other_language() -> None:
+    problem = replace(PROBLEMS[0], cases=(), project=Project(Tree(), ("a.cpp", "b.js"), "true"))
+    found = result([judged(problem, 0, Outcome.COMPILE_ERROR, text="b.js\n```javascript\nx = (\n```")], [problem])
+    assert "other_language" not in [caveat.kind for caveat in found.caveats]

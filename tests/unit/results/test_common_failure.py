@@ -220,6 +220,11 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ("# command-line-arguments\n./main.go:{line}:2: ", "declared and not used: x", "missing return"),
         ("exit status 1\n/tmp/main.js:{line}\nf();\n^\n\n", "ReferenceError: f is not defined", "RangeError: too deep"),
         ('Exception in thread "main" java.lang.', "StackOverflowError", "NullPointerException"),
+        (
+            'exit status 1\nException in thread "main" java.lang.ExceptionInInitializerError\nCaused by: java.lang.',
+            "ArithmeticException: / by zero",
+            "NullPointerException",
+        ),
         ("ended by SIGABRT\nterminate called after throwing an instance of ", "'std::bad_alloc'", "'std::bad_cast'"),
         ("1 of 2 tests did not pass:\na.T{line}: did not run\n\n", "panic: nil map", "panic: divide by zero"),
         ("1 of 2 tests did not pass\ntests/a.py::test_{entry}: ", "KeyError: 1", "OSError: no"),
@@ -252,3 +257,22 @@ def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) 
 def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> None:
     assert "upper and lower case, and white space" in str(found(WRONG, stdout="total\n{n}"))
     assert "white space" not in str(found(WRONG, stdout="total {n} \n\n")), "these spaces do not count"
+
+
+@pytest.mark.parametrize(
+    ("outcome", "detail"),
+    [
+        (RUNTIME, "ReferenceError: NAME is not defined"),
+        (RUNTIME, "TypeError: NAME is not a function"),
+        (RUNTIME, "TypeError: NAME() takes 0 positional arguments but 1 was given"),
+        (RUNTIME, "Fatal error: Uncaught Error: Call to undefined function NAME() in /tmp/main.php:1"),
+        (RUNTIME, "main.sh: line 1: NAME: command not found"),
+        (COMPILE, "./tests_test.go:4:155: undefined: NAME"),
+    ],
+)
+def test_a_name_without_quotes_is_ignored_although_it_is_no_entry_point(outcome: Outcome, detail: str) -> None:
+    assert found(outcome, *(detail.replace("NAME", name) for name in ("add", "sort_2", "isPrime"))) is not None
+
+
+def test_another_environment_may_have_the_missing_part_of_a_package() -> None:
+    assert "--python" in str(found(RUNTIME, "ModuleNotFoundError: No module named 'sklearn.cross_validation'"))
