@@ -161,3 +161,25 @@ def test_a_brace_that_the_model_forgot_stays_missing() -> None:
     problem = Problem("p", "int one() {\n", Language.CPP, tests="}\n", prompt_is_code=True)
     completion = "  if (true) {\n    return 1;"
     assert written(problem, completion, SampleForm.COMPLETION) == f"```cpp\n{problem.prompt}{completion}\n}}\n```"
+
+
+def test_a_cpp_class_ends_with_its_semicolon() -> None:
+    problem = Problem("p", "struct P {\n  int one() {\n", Language.CPP, tests="int main() {}", prompt_is_code=True)
+    method = "    return 1;\n  }\n"
+    assert written(problem, method, SampleForm.COMPLETION) == f"```cpp\n{problem.prompt}{method}}};\n```"
+
+
+@pytest.mark.parametrize(
+    ("language", "prompt", "body", "helper", "unfinished"),
+    [
+        (Language.C, "int one(void) {\n", "  return h();", "\nint h(void) { return 1; }", "int two(void) {\n  return"),
+        (Language.JAVASCRIPT, "function one() {\n", "  return h();", "\nfunction h() { return 1; }", "test(() => {"),
+        (Language.BASH, "one() {\n", "  h", "h() { echo 1; }", "two() {\n  echo"),
+    ],
+)
+def test_a_completion_loses_the_text_that_the_judge_left_out(
+    language: Language, prompt: str, body: str, helper: str, unfinished: str
+) -> None:
+    problem = Problem("p", prompt, language, tests="}\n", prompt_is_code=True)
+    program = written(problem, f"{body}\n}}\n{helper.strip()}\n{unfinished}", SampleForm.COMPLETION)
+    assert program == f"```{language.value}\n{prompt}{body}\n}}\n{helper}\n```"

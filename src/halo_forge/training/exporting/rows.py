@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import ast
 import json
-import re
 import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -18,7 +17,6 @@ from dataclasses import dataclass, replace
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_code
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
-from halo_forge.answers.extract.literals import without_literals
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.models.base import SamplingSettings
 from halo_forge.solvers.prompts import chat_messages
@@ -27,11 +25,20 @@ from halo_forge.training.examples import ignores_special_tokens, split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
-from halo_forge.verifiers.joining.braces import C_FAMILY, JAVASCRIPT
+from halo_forge.verifiers.joining import ProgramParts, braces
+from halo_forge.verifiers.languages import bash, php
 
-# The judge's lexers know digit separators and regular expressions, which mislead `without_literals`.
-_LEXERS = {Language.CPP: C_FAMILY, Language.JAVASCRIPT: JAVASCRIPT, Language.TYPESCRIPT: JAVASCRIPT}
-_DOUBLE_QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"', re.DOTALL)
+_LEXERS = {
+    Language.C: braces.C_FAMILY,
+    Language.CPP: braces.C_FAMILY,
+    Language.CSHARP: braces.CSHARP,
+    Language.GO: braces.GO,
+    Language.JAVA: braces.JAVA,
+    Language.JAVASCRIPT: braces.JAVASCRIPT,
+    Language.PHP: php.LEXER,
+    Language.RUST: braces.RUST,
+    Language.TYPESCRIPT: braces.JAVASCRIPT,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,29 +137,27 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
 
 
 def _completed_program(problem: Problem, completion: str) -> str:
-    """Limits: except in Python, all text after the function stays if the function may need some of it."""
+    """The program that the judge makes of a completion, without the tests."""
     code = trim_completion(problem, without_special_tokens(completion, problem.language))
-    if problem.language is Language.PYTHON and problem.tests is not None:
+    if problem.tests is None:
+        return problem.program_of(code)
+    if problem.language is Language.PYTHON:
         # The judge repairs a body that has lost its indentation, as when a tool has stripped the text.
         with suppress(*UNPARSABLE), warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
             _, repaired = compile_completion(problem.prompt, code)
             if repaired is not None:
                 return ast.unparse(repaired)
-    program = problem.program_of(code)
-    unclosed = _open_braces(program, problem.language)
-    # A completion ends with its function, so its class is still open. MultiPL-E's tests close the function too.
-    opened_by_prompt = _open_braces(problem.prompt, problem.language)
-    is_function_closed = problem.tests is not None and unclosed < opened_by_prompt
-    if is_function_closed or str(problem.tests).lstrip().startswith("}"):
-        return program.rstrip() + "\n}" * min(unclosed, opened_by_prompt or 1)  # not those that the model forgot
-    return program
+        return problem.program_of(code)
 
-
-def _open_braces(code: str, language: Language) -> int:
-    if language in _LEXERS:
-        return _LEXERS[language].depth(code)
-    masked = _DOUBLE_QUOTED.sub("", without_literals(code, language))  # bash's are left in
-    return masked.count("{") - masked.count("}")
+    parts = ProgramParts(problem.prompt, code.rstrip(), True, problem.tests, problem.entry_point, marker="")
+    if problem.language is Language.BASH:
+        return bash.complete_function(parts)
+    lexer = _LEXERS[problem.language]
+    if (opened_by_prompt := lexer.depth(problem.prompt)) <= 0:
+        return problem.program_of(code)
+    function, class_ends = parts.complete_function(lexer)
+    is_closed = lexer.depth(function) < opened_by_prompt  # otherwise the end of its class would seem to close it
+    return function + class_ends if is_closed else function
 
 
 def _bare_program(problem: Problem, text: str) -> str | None:

@@ -25,9 +25,10 @@ _FUNCTION = re.compile(r"^(?:function[ \t]+)?([\w.:-]++)[ \t]*+(?:\([ \t]*+\))?[
 _WRAPPER = """{name}() {{ bash -c '. ./{answer} "${{@:2}}" >/dev/null </dev/null; "$@"' answer {name} "$@"; }}\n"""
 
 
-def _complete_function(parts: ProgramParts, *, closed_by_tests: bool) -> str:
+def complete_function(parts: ProgramParts) -> str:
     """Prompt and answer up to the end of the function, followed by the later functions that it calls."""
     body, closing_brace, rest = parts.answer.partition("\n}")
+    closed_by_tests, _ = split_tests(parts.tests)
     prompt_opens_function = parts.prompt.rstrip().endswith("{")
     if not prompt_opens_function or not (closing_brace or closed_by_tests):
         return parts.prompt_and_answer
@@ -54,8 +55,8 @@ def _functions(text: str) -> Iterator[tuple[str, str]]:
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:
-    closed_by_tests, tests = split_tests(parts.tests)
-    answer = _complete_function(parts, closed_by_tests=closed_by_tests) if parts.is_completion else parts.answer
+    _, tests = split_tests(parts.tests)
+    answer = complete_function(parts) if parts.is_completion else parts.answer
     if parts.entry_point is None or not _NAME.fullmatch(parts.entry_point):
         raise JudgeError("tests for bash need an 'entry_point', the name of the function")
     wrapper = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER)

@@ -9,7 +9,7 @@ from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 # The patterns match comments, and strings in double and single quotes.
-_LEXER = Lexer(r"(?:#(?!\[)|//)[^\n]*|/\*.*?(?:\*/|\Z)", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
+LEXER = Lexer(r"(?:#(?!\[)|//)[^\n]*|/\*.*?(?:\*/|\Z)", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
 _OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
 _OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _EXIT = re.compile(r"(?<![\w$>:])exit(?=\s*\(\s*[^\s)])")  # with a status
@@ -23,10 +23,10 @@ def _add_opening_tag(source: str) -> str:
 
 def _join_with_tests(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_OUTER_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
-    parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(_LEXER)
-    answer = parts.complete_answer(_LEXER)
+    parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(LEXER)
+    answer = parts.complete_answer(LEXER)
     own_exit = f"(function ($status) {{ if ($status === 0) echo '{parts.marker}'; exit($status); }})"
-    tests = parts.with_own_exit(_LEXER, _EXIT, own_exit).distinct_tests(answer, _LEXER)
+    tests = parts.with_own_exit(LEXER, _EXIT, own_exit).distinct_tests(answer, LEXER)
     return Program(f"<?php {answer}\n{tests}\necho '{parts.marker}';\n", SourceNames("main.php"))
 
 
