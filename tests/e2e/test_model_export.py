@@ -31,6 +31,7 @@ from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.remote.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
@@ -136,7 +137,7 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
 
 def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: ModelExport, tmp_path: Path) -> None:
     spec = ModelExportSpec(model=model, gguf=made.gguf, output=tmp_path)
-    check = ExportCheck.of("demo", {"margin": 5, "fim_template": "qwen", "limit": 1})
+    check = ExportCheck("demo", DecideSettings(require="no-worse", margin=5, fim_template="qwen", limit=1))
     with pytest.raises(UserError, match="no decision is possible"):  # so that nothing is sampled
         export_model(spec, check, print, threading.Event())
     assert made.modelfile is not None

@@ -105,7 +105,13 @@ def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_
 
 
 @pytest.mark.parametrize(
-    ("options", "says"), [({"few_shot": "missing.jsonl", "n_few_shot": 1}, "missing.jsonl"), ({"html": ""}, "--html")]
+    ("options", "says"),
+    [
+        ({"few_shot": "missing.jsonl", "n_few_shot": 1}, "missing.jsonl"),
+        ({"html": ""}, "--html"),
+        ({"margin": -1}, "--margin"),
+        ({"limit": 1}, "no decision is possible"),
+    ],
 )
 def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, object], says: str) -> None:
     with pytest.raises(UserError, match=says):

@@ -14,7 +14,6 @@ from typing import Any
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.comparison.decision import Decision
-from halo_forge.comparison.interim import Question
 from halo_forge.errors import ModelError, StoreError, UserError
 from halo_forge.models import hub
 from halo_forge.models.base import SamplingSettings
@@ -66,14 +65,15 @@ class ExportCheck:
 
     @classmethod
     def of(cls, prompts: str, options: Mapping[str, Any]) -> ExportCheck:
-        """Validate the margin and the files now, because the conversion before the check takes minutes."""
+        """Validate the margin, the files and the set's size now, because the conversion before the check takes minutes."""
         if "margin" not in options:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
         settings = DecideSettings(**options, require="no-worse")
-        Question.of(settings.require, settings.margin)  # this call and the following ones only validate
         run = RunSpec(**settings.run_settings(), prompts=prompts, model="-")
-        load_few_shot(run, choose_problems(run).problems, ignore)
+        problem_set = choose_problems(run).problems
+        load_few_shot(run, problem_set, ignore)
         declare(reads=[prompts], writes=[page_output(settings.html, _CHECK)])
+        check_size(problem_set.problems, settings)
         return cls(prompts, settings)
 
 
@@ -119,7 +119,6 @@ def export_model(
         run = RunSpec.model_validate(options | {"prompts": check.prompts, "model": spec.model})
         with waiting(listener, "checking the options of --check"):
             check_in_child(CheckRequest({"--check": run}, ALPHA, dry_run=False), listener, cancel)
-            check_size(choose_problems(run).problems.problems, check.settings)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
