@@ -191,8 +191,11 @@ def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
         return True
     if prompts in TRAINING_SETS or prompts.endswith(":test"):
         return True
-    # A data set that is named without a split is read from ``test``, if it has that.
-    hub_set = None if problem_set.revision is None else hub.find(prompts)
+    if problem_set.revision is None or prompts.endswith(":train"):
+        return False
+    # A data set that is named without a split may be read from ``test``: by default, or as its only one.
+    name = re.split("[@:]", prompts)[0]
+    hub_set = DATA_SETS[name].find(prompts.removeprefix(name)) if name in DATA_SETS else hub.find(prompts)
     return hub_set is not None and all("test" in re.split("[^a-z]+", file.lower()) for file in hub_set.files)
 
 
