@@ -17,6 +17,7 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.problems import load_problems
+from halo_forge.problems.benchmarks import DATA_SETS
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
 from halo_forge.rewards import code_reward, compute_score
@@ -171,6 +172,23 @@ def test_stored_samples_that_the_result_does_not_count_are_reported(ran: Command
     assert exported(ran, "fewer.jsonl", "raft/cycle_1")["dropped"] == {"stored, but not counted in its result": 2}
 
 
+def test_a_copy_of_a_cycle_exports_all_rounds_of_a_problem_whose_first_has_no_verdict(halo: CommandLine) -> None:
+    halo.write("mine.jsonl", ADD, NEG)
+    halo.write("script.jsonl", {"problem_id": "add", "text": RIGHT}, {"problem_id": "neg", "text": NEGATED})
+    for samples in ("2", "1"):  # the second sample stands for a later round
+        assert halo(*RUN[:-1], samples, "-o", "copy/samples.json").status == 0
+    halo.write("copy/selection.json", {"kept": 2})
+    assert exported(halo, "sft.jsonl", "copy")["dropped"] == {"the same program as another one": 2}
+
+    stored, result = halo.lines("copy/samples.samples.jsonl"), halo.json("copy/samples.json")
+    first = next(line for line in stored if (line["problem_id"], line["index"]) == ("neg", 0))
+    first.update(outcome="judge_error", passed=False, compiled=None)
+    halo.write("copy/samples.samples.jsonl", *stored)
+    del result["problems"]["neg"]
+    halo.write("copy/samples.json", result | {"unscored": 1, "total": 1, "passed": 1, "solved": 1})
+    assert exported(halo, "sft.jsonl", "copy")["kept"] == {"accepted": 2}
+
+
 def test_a_problem_without_any_verdict_is_not_judged_or_not_selected(halo: CommandLine) -> None:
     halo.write("mine.jsonl", ADD, ADD | {"id": "bad", "tests": "assert add(("})
     halo.write("answers.jsonl", *({"task_id": name, "solution": RIGHT} for name in ("add", "bad")))
@@ -290,12 +308,20 @@ def test_a_benchmark_needs_a_flag_and_gets_a_warning(halo: CommandLine) -> None:
 
 def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLine) -> None:
     splits = {f"datasets/org/set/{split}.jsonl": json.dumps(ADD).encode() for split in ("train", "test")}
-    with hub_with(splits) as address:
+    listed = [{"split": "train", "path": "with_test/train.jsonl"}]
+    splits["datasets/org/other/with_test/train.jsonl"] = splits["datasets/org/set/train.jsonl"]
+    deepcoder = f"datasets/{DATA_SETS['deepcoder'].repository}"
+    splits[f"{deepcoder}/test.jsonl"] = splits["datasets/org/set/test.jsonl"]
+    only_test = [{"config_name": "codeforces", "data_files": [{"split": "test", "path": "test.jsonl"}]}]
+    cards = {"datasets/org/other": {"configs": [{"data_files": listed}]}, deepcoder: {"configs": only_test}}
+    with hub_with(splits, cards) as address:
         environment = {"HF_HOME": str(halo.directory / "hub"), "HF_ENDPOINT": address}
         environment["XDG_CACHE_HOME"] = str(halo.directory / "cache")
         command = ("data", "export", "--format", "grpo", "-o", "rows.jsonl")
         assert "org-set has 1 test problem" in halo(*command, "org/set", env=environment).complaint
+        assert "has 1 test problem" in halo(*command, "deepcoder:codeforces", env=environment).complaint
         assert halo(*command, "org/set:train", env=environment).status == 0
+        assert halo(*command, "org/other:train", "--overwrite", env=environment).status == 0
 
 
 @pytest.mark.parametrize(

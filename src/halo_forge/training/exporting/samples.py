@@ -28,9 +28,8 @@ from halo_forge.store import JudgedSample, Scope, read_samples_file
 from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
-from halo_forge.training.exporting.sources import ResultSource
+from halo_forge.training.exporting.sources import ResultSource, is_of_a_cycle
 from halo_forge.training.exporting.spec import ExportSpec
-from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, SampleKey, Turn
 from halo_forge.types.episode import Ending
@@ -102,9 +101,7 @@ class SampleIndex:
         result = source.result
         files = files_of_result(result)
         problems = {problem.id: problem for problem in source.problem_set.problems}
-        # The result of a RAFT cycle counts only its first round, but the cycle trains on all rounds.
-        folder = files.result.parent.resolve()
-        is_cycle = files.result.name == CyclePaths(folder).samples.name and RunPaths(folder.parent).plan.exists()
+        is_cycle = is_of_a_cycle(result)
         scope = Scope(problems, result.setting("samples"))
         counts = result.problems or {}
         verdicts, passes = Counter[str](), Counter[str]()  # of first tries, by problem id

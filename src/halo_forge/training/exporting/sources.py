@@ -26,15 +26,18 @@ from halo_forge.problems.registry import SET_FILE, names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, lacks_tries, with_stored_ids
 from halo_forge.results.find import entries_under
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.runs.identity import stored_hashes
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
+from halo_forge.store import read_samples_file
+from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
 from halo_forge.training.held_out import TRAINING_SETS, is_known_set, without_own_tests
-from halo_forge.training.plan import RunPaths
+from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
 _ADVICE = "give the --prompts that it was measured on"
@@ -57,7 +60,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         if _is_problem_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded, notes = load_results([str(source) for source in spec.sources])
-    results = list(map(with_stored_ids, loaded))
+    results = [_with_later_rounds(with_stored_ids(result)) for result in loaded]
     for note in notes:
         listener(Note(f"note: {note}"))
     chosen = {name for result in results for name in result.problems or ()}
@@ -82,6 +85,24 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         count = pluralise(len(unknown), "id")
         listener(Note(f"note: no result has a judged sample for {count} of --only, such as {quote(unknown[0])}"))
     return sources
+
+
+def is_of_a_cycle(result: Result) -> bool:
+    """Whether it is the result of a RAFT cycle. That counts only the first round, but the cycle trains on all."""
+    file = files_of_result(result).result
+    cycle = CyclePaths(file.parent.resolve())
+    return file.name == cycle.samples.name and (cycle.selection.exists() or RunPaths(cycle.root.parent).plan.exists())
+
+
+def _with_later_rounds(result: Result) -> Result:
+    """A cycle's result with the problems whose first verdict came in a later round."""
+    if not (result.unscored and is_of_a_cycle(result)):
+        return result
+    files = files_of_result(result)
+    hashes = stored_hashes(read_identity(files) or {})["hashes"]
+    judged = {one.sample.problem_id for one in read_samples_file(files.samples) if one.verdict.score is not None}
+    uncounted = {name: ProblemCount.model_construct(n=0, c=0, hash=hashes[name]) for name in hashes if name in judged}
+    return result.model_copy(update={"problems": uncounted | dict(result.problems or {})})
 
 
 def _is_problem_set(name: str) -> bool:
