@@ -133,6 +133,7 @@ def test_a_missing_program_is_named_with_the_way_to_install_it(
     small_model("window", small_directory, tmp_path / "mistral", num_hidden_layers=1)
     with pytest.raises(ModelError, match=r"mistral model.*convert_hf_to_gguf.py; run: git clone"):
         export(tmp_path / "mistral", tmp_path / "out", quantization="f16")
+    assert not (tmp_path / "out").exists()
 
 
 def test_a_checks_fim_template_stays_out_of_the_modelfile(model: Path, made: ModelExport, tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import read_header, sha256_of
 from halo_forge.models.gguf_export.compare import PromptComparison, compare_prompts
-from halo_forge.models.gguf_export.convert import needs_quantizer, write_gguf
+from halo_forge.models.gguf_export.convert import check_writer, needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.modelfile import go_template, modelfile
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gpu_advice import require_training_packages
@@ -121,6 +121,8 @@ def export_model(
             check_in_child(CheckRequest({"--check": run}, ALPHA, dry_run=False), listener, cancel)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
+        if needs_conversion:  # before an adapter is merged, or an earlier export is set aside
+            check_writer(weights, tools)
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
         tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
         identity = _identity(spec, weights, quantization)
