@@ -225,7 +225,7 @@ class Summary:
         solved = sum(tally.passed > 0 for tally in scored)
         thinking_cut = symptoms.only_reasoning.samples + symptoms.only_reasoning_in_full_context
         tokens = totals.tokens(spans.generation_s, thinking_cut)
-        notes = _hardware_notes(run)
+        notes = hardware_notes(run)
         return Result(
             total=len(scored),
             passed=sum(tally.first_passed for tally in scored),
@@ -317,7 +317,7 @@ def summarize(
     return result.with_caveats(find_caveats(result, problems, summary.symptoms))
 
 
-def _hardware_notes(run: JSONObject) -> list[str]:
+def hardware_notes(run: JSONObject) -> list[str]:
     notes = []
     if run["model"].get("engine") == "openai":
         notes.append("a server ran the model; the hardware figures do not include a remote server")

@@ -28,6 +28,7 @@ from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import decode_session
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, SHAM, UNDECIDED, UNLIKE, WORSE
 from halo_forge.results.schema import Hardware, HardwareFigures, ProblemCount, Result
+from halo_forge.results.summary import hardware_notes
 from halo_forge.results.tries import counts_after
 from halo_forge.runs.judging import read_hardware_sessions
 from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
@@ -136,19 +137,19 @@ def sampling_figures(path: Path) -> JSONObject:
 
 def cycle_figures(path: Path, ks: Sequence[int]) -> JSONObject:
     """`sampling_figures` for a cycle. Its rates are those of the first round, and its totals those of all rounds."""
-    figures, files = sampling_figures(path), RunFiles.of(path)
+    figures, files, run = sampling_figures(path), RunFiles.of(path), _read(path).run
     figures["caveats"] = [caveat for caveat in figures["caveats"] if caveat["kind"] != "learned"]  # that is intended
     for k in ks:
         figures["pass_at_k"].setdefault(str(k), dict.fromkeys(("value", "low", "high")))
-    judged, first_round = list(read_samples_file(files.samples)), _read(path).setting("samples")
+    judged, first_round = list(read_samples_file(files.samples)), run["samples"]
     later_outcomes = Counter(stored.verdict.outcome.value for stored in judged if stored.sample.index >= first_round)
     if not later_outcomes:
         return figures
 
     passed = _count_samples(path, lambda stored: stored.verdict.passed, None)
     spans, tokens = phase_spans(stored.times for stored in judged), total(stored.sample.n_tokens for stored in judged)
-    sessions = read_hardware_sessions(files)
-    hardware = summarize_hardware(sessions, spans, tokens=tokens, solved=sum(c > 0 for _, c in passed.values()))
+    sessions, solved = read_hardware_sessions(files), sum(c > 0 for _, c in passed.values())
+    hardware = summarize_hardware(sessions, spans, tokens=tokens, solved=solved, notes=hardware_notes(run))
     return figures | {
         "tokens": tokens,
         "outcomes": dict(Counter(figures["outcomes"]) + later_outcomes),

@@ -48,7 +48,9 @@ def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
 
     stored = json.loads(result.read_bytes())
     stored["outcomes"]["judge_error"] = 1  # a problem with unusable tests, which gets no stored sample
+    stored["run"]["model"]["engine"] = "openai"
     result.write_text(json.dumps(stored))
+    assert "do not include a remote server" in cycle_figures(result, [1])["hardware"]["notes"][-1]
     assert cycle_figures(result, [1])["outcomes"] == {"accepted": 2, "wrong_answer": 5, "judge_error": 1}
 
 
