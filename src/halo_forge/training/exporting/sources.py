@@ -40,7 +40,7 @@ from halo_forge.training.held_out import TRAINING_SETS, is_known_set, without_ow
 from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
-_ADVICE = "give the --prompts that it was measured on"
+_ADVICE = "give the --prompts that it was measured on, as a path or a name"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
