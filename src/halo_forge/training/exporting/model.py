@@ -65,7 +65,7 @@ class ExportCheck:
 
     @classmethod
     def of(cls, prompts: str, options: Mapping[str, Any]) -> ExportCheck:
-        """Validate the margin, the files and the set's size now, because the conversion before the check takes minutes."""
+        """Validate the margin, the files and the set's size now, because the conversion takes minutes."""
         if "margin" not in options:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
         settings = DecideSettings(**options, require="no-worse")

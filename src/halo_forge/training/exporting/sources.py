@@ -91,7 +91,8 @@ def is_of_a_cycle(result: Result) -> bool:
     """Whether it is the result of a RAFT cycle. That counts only the first round, but the cycle trains on all."""
     file = files_of_result(result).result
     cycle = CyclePaths(file.parent.resolve())
-    return file.name == cycle.samples.name and (cycle.selection.exists() or RunPaths(cycle.root.parent).plan.exists())
+    records = (cycle.selection, RunPaths(cycle.root.parent).plan)  # a copy of its folder has only the first
+    return file.name == cycle.samples.name and any(map(os.path.exists, records))
 
 
 def _with_later_rounds(result: Result) -> Result:
