@@ -26,18 +26,21 @@ from halo_forge.problems.registry import SET_FILE, is_known_set, names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, lacks_tries, with_stored_ids
 from halo_forge.results.find import entries_under
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.runs.identity import stored_hashes
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
+from halo_forge.store import read_samples_file
+from halo_forge.store.identity import read_identity
 from halo_forge.store.ownership import declare
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
 from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
-from halo_forge.training.plan import RunPaths
+from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
-_ADVICE = "give the --prompts that it was measured on"
+_ADVICE = "give the --prompts that it was measured on, as a path or a name"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
@@ -57,7 +60,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         if _is_problem_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded, notes = load_results([str(source) for source in spec.sources])
-    results = list(map(with_stored_ids, loaded))
+    results = [_with_later_rounds(with_stored_ids(result)) for result in loaded]
     for note in notes:
         listener(Note(f"note: {note}"))
     chosen = {name for result in results for name in result.problems or ()}
@@ -82,6 +85,25 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         count = pluralise(len(unknown), "id")
         listener(Note(f"note: no result has a judged sample for {count} of --only, such as {quote(unknown[0])}"))
     return sources
+
+
+def is_of_a_cycle(result: Result) -> bool:
+    """Whether it is the result of a RAFT cycle. That counts only the first round, but the cycle trains on all."""
+    file = files_of_result(result).result
+    cycle = CyclePaths(file.parent.resolve())
+    records = (cycle.selection, RunPaths(cycle.root.parent).plan)  # a copy of its folder has only the first
+    return file.name == cycle.samples.name and any(map(os.path.exists, records))
+
+
+def _with_later_rounds(result: Result) -> Result:
+    """A cycle's result with the problems whose first verdict came in a later round."""
+    if not (result.unscored and is_of_a_cycle(result)):
+        return result
+    files = files_of_result(result)
+    hashes = stored_hashes(read_identity(files) or {})["hashes"]
+    judged = {one.sample.problem_id for one in read_samples_file(files.samples) if one.verdict.score is not None}
+    uncounted = {name: ProblemCount.model_construct(n=0, c=0, hash=hashes[name]) for name in hashes if name in judged}
+    return result.model_copy(update={"problems": uncounted | dict(result.problems or {})})
 
 
 def _is_problem_set(name: str) -> bool:
@@ -191,8 +213,11 @@ def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
         return True
     if prompts in TRAINING_SETS or prompts.endswith(":test"):
         return True
-    # A data set that is named without a split is read from ``test``, if it has that.
-    hub_set = None if problem_set.revision is None else hub.find(prompts)
+    if problem_set.revision is None or prompts.endswith(":train"):
+        return False
+    # A data set that is named without a split may be read from ``test``: by default, or as its only one.
+    name = re.split("[@:]", prompts)[0]
+    hub_set = DATA_SETS[name].find(prompts.removeprefix(name)) if name in DATA_SETS else hub.find(prompts)
     return hub_set is not None and all("test" in re.split("[^a-z]+", file.lower()) for file in hub_set.files)
 
 
