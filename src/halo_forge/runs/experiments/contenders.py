@@ -152,9 +152,9 @@ def _copy_run(run: RunFiles, copy: RunFiles) -> None:
     with store_errors(copy.result):
         copy.result.parent.mkdir(parents=True, exist_ok=True)
         # For a run of the first format, the result and the files' times decide whether changed problems are accepted.
-        for part in ("samples", "generated", "steps", "hardware", "run", "result"):
-            if (source := getattr(run, part)).is_file():
-                target = shutil.copyfile(source, getattr(copy, part))
+        for source, target in zip(run.all(), copy.all(), strict=True):
+            if source.is_file() and source != run.trackers:  # to a tracker, the copy is another run
+                shutil.copyfile(source, target)
                 os.utime(target, (source.stat().st_atime, source.stat().st_mtime))
         if run.tries.is_dir():
             shutil.copytree(run.tries, copy.tries, copy_function=shutil.copyfile)

@@ -21,7 +21,7 @@ from halo_forge.comparison import margin
 from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
-from halo_forge.errors import EngineError, TooFewProblems, UserError
+from halo_forge.errors import Cancelled, EngineError, TooFewProblems, UserError
 from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
@@ -38,7 +38,7 @@ from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.steps import StepLog
 from halo_forge.training.summary import record_groups
 from halo_forge.types.episode import Step
-from halo_forge.types.events import Finished, Planned, Progress
+from halo_forge.types.events import Event, Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
 from support.comparing import changed, result
@@ -772,3 +772,17 @@ def test_a_baseline_from_a_comparison_of_later_tries_counts_with_its_first_try()
     write_lines("bad.jsonl", lines)
     baseline = AfterTries.of(run(model=BAD, samples=1, tries=2)[0], 2)
     assert decided(baseline, GOOD)[0].baseline.pass_at_k == {1: 0}
+
+
+def test_a_copy_that_is_stopped_has_its_problems_but_not_the_trackers_of_the_original() -> None:
+    def stop_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    run(model=BAD, samples=1, limit=2, output=None)
+    write_lines("results/bad-p.trackers.jsonl", [{"run": "id", "tracker": "mlflow", "record": "hash"}])
+    cancel = threading.Event()
+    with pytest.raises(Cancelled):
+        decide([BAD, GOOD], "p.jsonl", options(output="out"), stop_at_the_start, cancel)
+    assert read_lines("out/bad.problems.jsonl") == read_lines("results/bad-p.problems.jsonl")
+    assert not Path("out/bad.trackers.jsonl").exists()
