@@ -19,6 +19,7 @@ from typing import Any
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of, is_about_later_tries
 from halo_forge.results.revisions import has_other_revision, revisions_of
@@ -133,7 +134,8 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             older = earlier_problems(run, identity, problems, spec)
             stored = (older.hashes if older and older.hashes else stored_hashes(identity))["prompts"]
             has_same_prompts = all(stored[key] == prompts[key] for key in stored.keys() & prompts)
-            if identity and run.samples.is_file() and has_same_prompts:
+            set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
+            if safe_name(set_name) == safe_name(problems.name) and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 

@@ -786,3 +786,12 @@ def test_a_copy_that_is_stopped_has_its_problems_but_not_the_trackers_of_the_ori
         decide([BAD, GOOD], "p.jsonl", options(output="out"), stop_at_the_start, cancel)
     assert read_lines("out/bad.problems.jsonl") == read_lines("results/bad-p.problems.jsonl")
     assert not Path("out/bad.trackers.jsonl").exists()
+
+
+def test_a_decision_on_a_set_with_a_longer_name_is_not_reused() -> None:
+    write_problems("uvwxyz", "other-p.jsonl")
+    write_answers("bad.jsonl", **dict.fromkeys([*IDS, *"uvwxyz"], (NO_CODE,)))
+    run(model=BAD, prompts="other-p.jsonl", output="results/decide-bad-vs-good-other-p/bad.json")
+    run(model=BAD, samples=1, output=None)
+    (found,) = earlier_runs("bad", spec(), load_problems("p.jsonl"))
+    assert found.result == Path("results/bad-p.json")
