@@ -146,8 +146,8 @@ def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_r
         for side in design.sides:
             if isinstance(side, StoredResult):
                 _check_same_judge(side.whole, specs[sampled[0].name], cancel)
-        if dry_run:
-            plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
+        if dry_run or sampled[0].spec.fresh:  # --fresh must not set the runs aside for a command that can't start
+            plan = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel).plan
         else:
             plan = plan_without_engines(specs, last.alpha, cancel)
     if (groups := len(set(design.groups.values()))) < len(design.ids):  # the runs lack a stored result's groups

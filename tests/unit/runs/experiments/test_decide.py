@@ -139,7 +139,8 @@ def test_equal_models_get_more_problems_in_the_order_of_the_seed_and_then_more_s
     assert notes[6:8] == [f"look 3 of 3, 44 problems, 2 samples each: {name}" for name in ("bad", "same")]
     low, high = (100 * bound for bound in (decision.looks[-1].low, decision.looks[-1].high))
     assert notes[8].replace("\N{MINUS SIGN}", "-") == f"not settled: {low:+.1f} to {high:+.1f} pts"
-    assert [spec.fresh for spec in calls] == [True, True, False, False, False, False]
+    _check, *runs = calls
+    assert [spec.fresh for spec in runs] == [True, True, False, False, False, False]
 
     in_order = sorted(ids, key=lambda name: hashlib.sha256(f"3\0{name}".encode()).digest())
     assert {line["problem_id"] for line in read_lines("out/bad.samples.jsonl")[:32]} == set(in_order[:32])
@@ -795,3 +796,10 @@ def test_a_decision_on_a_set_with_a_longer_name_is_not_reused() -> None:
     run(model=BAD, samples=1, output=None)
     (found,) = earlier_runs("bad", spec(), load_problems("p.jsonl"))
     assert found.result == Path("results/bad-p.json")
+
+
+def test_a_fresh_decision_that_is_refused_sets_nothing_aside() -> None:
+    decided(BAD, GOOD)
+    before = files_in()
+    assert "verifier 'gcc' cannot judge bash" in refusal(decided, BAD, GOOD, fresh=True, verifier="gcc")
+    assert files_in() == before
