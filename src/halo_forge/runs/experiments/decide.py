@@ -27,6 +27,7 @@ from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise,
 from halo_forge.models.base import is_url
 from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
+from halo_forge.problems import ProblemSet
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
 from halo_forge.report.numbers import format_points
@@ -182,7 +183,7 @@ def _prepare(
     names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
     folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
-    problems = [problem for problem in problem_set.problems if problem.fault is None]
+    problems = _judgeable(problem_set)
     outputs = [folder / f"{name}.json" for name in names]
     revision = _prompt_revision(entries, outputs, spec, listener)
     sides: list[Contender] = []
@@ -208,8 +209,6 @@ def _prepare(
             run = RunSpec(**entry.given() | changes)
             earlier = earlier_runs(name, run, problem_set)
             sides.append(SampledModel(name, run, without_events(listener, Planned, Finished), cancel, earlier))
-    if not problems:
-        raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if lost := len(problem_set.problems) - len(problems):
         listener(Note(f"note: {pluralise(lost, 'problem')} left out, which cannot be judged or which the result lacks"))
 
@@ -219,9 +218,8 @@ def _prepare(
     ids = sorted((problem.id for problem in problems), key=shuffled_position)
     page = page_output(settings.html, folder.name, creates=folder)
     _declare_files(sides, folder, page)
-    looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
+    looks = _checked_looks(problems, sides, settings, listener)
     groups = {without_home(problem.id): problem.group or problem.id for problem in problems}  # by a result's ids
-    _check_enough_problems(question, looks, len(set(groups.values())), listener)
     return _Design(question, sides, ids, groups, looks, folder, path_of(page))
 
 
@@ -357,30 +355,36 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     return 1 if sampling.temperature == 0 else limit  # at 0, all samples would be the same
 
 
-def check_size(problems: Sequence[Problem], settings: DecideSettings) -> None:
+def check_size(problem_set: ProblemSet, settings: DecideSettings) -> None:
     """Raise `TooFewProblems` if `decide` would. It needs no model, so it can run before one is made."""
-    problems = [problem for problem in problems if problem.fault is None]
-    if not problems:
-        raise UserError("no problem can be judged; see why with halo-forge data check")
-    looks = plan_looks(len(problems), _max_samples((), settings, ignore))
-    groups = {problem.group or problem.id for problem in problems}
-    _check_enough_problems(Question.of(settings.require, settings.margin), looks, len(groups), ignore)
+    _checked_looks(_judgeable(problem_set), (), settings, ignore)
 
 
-def _check_enough_problems(question: Question, looks: Sequence[Look], observations: int, listener: Listener) -> None:
-    """Raise if there are too few problems for any decision. Warn if there are too few to show equivalence."""
-    last = looks[-1]
+def _judgeable(problem_set: ProblemSet) -> list[Problem]:
+    if problems := [problem for problem in problem_set.problems if problem.fault is None]:
+        return problems
+    raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
+
+
+def _checked_looks(
+    problems: Sequence[Problem], sides: Sequence[Contender], settings: DecideSettings, listener: Listener
+) -> tuple[Look, ...]:
+    """Plan the looks. Raise if there are too few problems for any decision, and warn if too few to show equivalence."""
+    question = Question.of(settings.require, settings.margin)
+    looks = plan_looks(len(problems), _max_samples(sides, settings, listener))
+    observations = len({problem.group or problem.id for problem in problems})
     samples = min(len(looks), 2)  # with 2, even a few groups are checked at the level of the last of several looks
-    unit = "problem" if observations == last.problems else "problem group"
+    unit = "problem" if observations == len(problems) else "problem group"
     size = pluralise(observations, unit)
     if not can_settle(question, observations, samples):
         needed = f"give at least {fewest_problems(question, samples)} {unit}s, better a hundred"
         raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
-    zero_differences = [0.0] * observations
-    if question.margin_points and not question.is_settled(*margin.margin_interval(zero_differences, last.alpha)):
-        total = margin.problems_to_settle(zero_differences, question.is_settled, last.alpha)
-        if total is not None:
-            listener(Note(f"note: {size} can settle only a large difference; two equal models need at least {total}"))
+
+    ties, alpha = [0.0] * observations, looks[-1].alpha
+    lacks_problems = question.margin_points and not question.is_settled(*margin.margin_interval(ties, alpha))
+    if lacks_problems and (total := margin.problems_to_settle(ties, question.is_settled, alpha)):
+        listener(Note(f"note: {size} can settle only a large difference; two equal models need at least {total}"))
+    return looks
 
 
 def _save_with_looks(result: Result, role: str, question: Question, planned: Sequence[Look], number: int) -> Result:

@@ -119,7 +119,7 @@ def export_model(
         run = RunSpec.model_validate(options | {"prompts": check.prompts, "model": spec.model})
         with waiting(listener, "checking the options of --check"):
             check_in_child(CheckRequest({"--check": run}, ALPHA, dry_run=False), listener, cancel)
-            check_size(choose_problems(run).problems.problems, check.settings)
+            check_size(choose_problems(run).problems, check.settings)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()

@@ -749,10 +749,17 @@ def test_a_decision_that_gets_more_problems_keeps_its_token_limit() -> None:
 
 
 def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -> None:
-    problems = load_problems("p.jsonl").problems
-    check_size(problems, options())
+    whole = load_problems("p.jsonl")
+    check_size(whole, options())
+    broken = (replace(one, fault="broken") for one in whole.problems[3:])
     with pytest.raises(TooFewProblems, match="with 3 problems"):
-        check_size([*problems[:3], *(replace(one, fault="broken") for one in problems[3:])], options())
+        check_size(replace(whole, problems=(*whole.problems[:3], *broken)), options())
+
+
+def test_a_stored_baseline_is_not_blamed_if_no_problem_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(model=BAD, samples=1)
+    change_problems(monkeypatch, **{name: {"fault": "broken"} for name in IDS})
+    assert refusal(planned, "r.json", GOOD).startswith("no problem of p can be judged")
 
 
 def test_the_caveats_of_a_part_do_not_show_the_home_directory(monkeypatch: pytest.MonkeyPatch) -> None:
