@@ -6,14 +6,26 @@ The width is an upper bound. The difference is an estimate, because it depends o
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 
 from halo_forge.metrics import wilson_interval
+from halo_forge.types.plan import Precision
 
 ALPHA = 0.05
 _POWER = 0.8
 # Assumed variance of the per-problem difference between two typical models: a constant part, and a sampling part that
 # is divided by the number of samples. With one sample each, such models disagree on a quarter of the problems.
 _MODEL_VARIANCE, _SAMPLING_VARIANCE = 0.05, 0.20
+
+
+def predict(benchmark: str, problems: int, observations: int, samples: int, alpha: float) -> Precision:
+    """The precision of this many problems, of which each group is one of the `observations`."""
+    return Precision(benchmark, problems, half_width(observations), smallest_difference(observations, samples, alpha))
+
+
+def least_precise(precisions: Iterable[Precision]) -> Precision:
+    """The one that limits a comparison of several models on a benchmark."""
+    return max(precisions, key=lambda one: (one.smallest_difference or math.inf, one.half_width or math.inf))
 
 
 def half_width(problems: int) -> float | None:

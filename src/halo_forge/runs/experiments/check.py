@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-import math
 import os
 import threading
 from collections.abc import Mapping
@@ -22,6 +21,7 @@ from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.precision import least_precise
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
@@ -96,8 +96,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, judging, sampling)
                 by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
-    least_precise = (max(group, key=lambda one: one.smallest_difference or math.inf) for group in precisions.values())
-    return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(least_precise)), digests)
+    plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
+    return CheckedRuns(plan, digests)
 
 
 def judging_identity_in_child(spec: RunSpec, cancel: threading.Event) -> JSONObject:

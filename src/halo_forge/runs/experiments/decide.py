@@ -45,7 +45,7 @@ from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.precision import least_precise, predict
 from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
@@ -151,9 +151,11 @@ def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_r
             plan = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel).plan
         else:
             plan = plan_without_engines(specs, last.alpha, cancel)
-    if (groups := len(set(design.groups.values()))) < len(design.ids):  # the runs lack a stored result's groups
-        width, difference = half_width(groups), smallest_difference(groups, last.samples, last.alpha)
-        plan = replace(plan, precision=(replace(plan.precision[0], half_width=width, smallest_difference=difference),))
+
+    # Only a run knows which problems fit its context, and only the design has the groups of a stored result.
+    groups = len(set(design.groups.values()))
+    of_design = predict(plan.precision[0].benchmark, len(design.ids), groups, last.samples, last.alpha)
+    plan = replace(plan, precision=(least_precise([*plan.precision, of_design]),))
     if len(looks) == 1 or not dry_run:
         return plan
     size = f"{pluralise(first.problems, 'problem')} with 1 sample each"

@@ -810,3 +810,9 @@ def test_a_fresh_decision_that_is_refused_sets_nothing_aside() -> None:
     before = files_in()
     assert "verifier 'gcc' cannot judge bash" in refusal(decided, BAD, GOOD, fresh=True, verifier="gcc")
     assert files_in() == before
+
+
+def test_the_precision_counts_only_the_groups_that_fit_the_context(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=1100))
+    (precision,) = plan_decision([BAD, GOOD], "long-context", options(), Events(), threading.Event()).precision
+    assert (precision.problems, precision.half_width) == (64, half_width(16))
