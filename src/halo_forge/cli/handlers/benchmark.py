@@ -26,8 +26,8 @@ from halo_forge.store import RunFiles
 def run_benchmark(options: RunOptions) -> int:
     settings = given_options(options, RunSpec.model_fields)
     if options.config is not None:
-        warn = partial(err().print, soft_wrap=True)
-        settings = read_suite(options.config).one_run(typed_options(settings, options.context), warn)
+        with Display(err()) as display:
+            settings = read_suite(options.config).one_run(typed_options(settings, options.context), display)
     spec = RunSpec(**settings)
     try:
         return _execute(spec, options)

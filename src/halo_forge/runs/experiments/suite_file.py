@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -27,6 +27,7 @@ from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec, ScoreSettings
 from halo_forge.solvers.program.definition import shipped_programs
+from halo_forge.types.events import Listener, Note, ignore
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
 _PATH_KEYS = (
@@ -106,10 +107,10 @@ class Suite:
                     specs[model, benchmark] = RunSpec(**cell, fresh=self.fresh, rejudge=self.rejudge)
         return specs
 
-    def one_run(self, command_line: Mapping[str, Any], warn: Callable[[str], object] = print) -> dict[str, Any]:
+    def one_run(self, command_line: Mapping[str, Any], listener: Listener = ignore) -> dict[str, Any]:
         """The settings of a single run. `command_line` overrides the file, and may select a model or benchmark."""
-        model = _selected_entry(self.models, "model", command_line, warn)
-        benchmark = _selected_entry(self.benchmarks, "prompts", command_line, warn)
+        model = _selected_entry(self.models, "model", command_line, listener)
+        benchmark = _selected_entry(self.benchmarks, "prompts", command_line, listener)
         selected = {"model": model, "prompts": benchmark}  # an option that selects an entry does not override it
         overrides = {key: value for key, value in command_line.items() if not selected.get(key)}
         if model is not None and benchmark is not None:
@@ -128,9 +129,7 @@ def _shard_output(whole: Path, shard: Shard) -> Path:
     return whole if files_of_run(whole) and not files_of_run(own) else own
 
 
-def _selected_entry(
-    entries: _Entries, key: str, command_line: Mapping[str, Any], warn: Callable[[str], object]
-) -> str | None:
+def _selected_entry(entries: _Entries, key: str, command_line: Mapping[str, Any], listener: Listener) -> str | None:
     """The name of the suite's model or benchmark that the command-line option `key` selects; ``None`` if none matches.
 
     Without that option, the only entry is selected. Raises `UserError` if several match.
@@ -144,7 +143,8 @@ def _selected_entry(
     for name, entry in entries.items():  # to select it by another spelling would move the command's stored run
         paths = {os.path.abspath(str(value).removeprefix(SCRIPTED)) for value in (given, entry[key])}
         if not names and len(paths) == 1:
-            warn(f"warning: the settings of the entry {name!r} are not used; to use them, give --{key} {name!r}")
+            advice = f"to use them, give --{key} {name!r}"
+            listener(Note(f"warning: the settings of the entry {name!r} are not used; {advice}"))
     return next(iter(names), None)
 
 

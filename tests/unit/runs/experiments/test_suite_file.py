@@ -10,6 +10,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.runs.experiments.suite_file import Suite, read_settings, read_suite
+from support.running import Events
 
 BOTH = 'models = ["a.gguf", "b.gguf"]\nbenchmarks = ["demo"]\n'
 
@@ -82,11 +83,11 @@ def test_each_shard_of_a_cell_has_its_own_result_unless_the_cell_has_a_run() -> 
 
 def test_another_spelling_of_an_entrys_file_keeps_its_run_and_gets_a_warning() -> None:
     read = suite('[[models]]\nmodel = "scripted:sub/a.jsonl"\nseed = 1')
-    warnings: list[str] = []
+    events = Events()
     for model in ("scripted:sub/a.jsonl", "a", "scripted:b.jsonl"):
-        read.one_run({"model": model}, warnings.append)
-    assert "seed" not in read.one_run({"model": "scripted:./sub/a.jsonl"}, warnings.append)
-    assert warnings == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
+        read.one_run({"model": model}, events)
+    assert "seed" not in read.one_run({"model": "scripted:./sub/a.jsonl"}, events)
+    assert events.notes == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
 
 
 def test_one_run_of_a_suite() -> None:
