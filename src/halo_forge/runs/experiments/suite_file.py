@@ -103,7 +103,7 @@ class Suite:
         for model in self.models:
             for benchmark in self.benchmarks:
                 with within(f"{self.origin}: {model} on {benchmark}"):
-                    cell = self.cell(model, benchmark)
+                    cell = {name: value for name, value in self.cell(model, benchmark).items() if value is not None}
                     specs[model, benchmark] = RunSpec(**cell, fresh=self.fresh, rejudge=self.rejudge)
         return specs
 
@@ -223,6 +223,8 @@ def _parse_table(
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
         if value is None and name in ("model_name", *_SUITE_KEYS):  # in a dict, as for the keywords of `run`
             continue
+        if isinstance(value, Iterator):  # each run reads it, and a generator would be empty for the second
+            value = list(value)
         expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
         settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
     return settings

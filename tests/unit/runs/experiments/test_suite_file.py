@@ -284,3 +284,15 @@ def test_top_level_sampling_applies_again_if_a_benchmarks_greedy_is_overridden()
     sampling = [(spec.samples_each, spec.sampling_settings().temperature) for spec in read.specs().values()]
     assert sampling == [(1, 0), (5, 0.2), (5, 0.6), (3, 0.2)]
     assert read.one_run({"model": "a", "samples": 3})["temperature"] == 0.2
+
+
+def test_every_model_gets_the_problems_of_a_generator() -> None:
+    rows = ({"id": name, "prompt": "Say ok."} for name in "xy")
+    specs = read_suite({"models": ["a.gguf", "b.gguf"], "benchmarks": {"mine": rows}}).specs()
+    assert [len(list(spec.prompts)) for spec in specs.values()] == [2, 2]  # type: ignore[arg-type]
+
+
+def test_none_asks_for_the_default_of_any_setting() -> None:
+    content = {"models": [{"model": "a.gguf", "engine": None}], "benchmarks": ["demo"], "greedy": None}
+    (spec,) = read_suite(content).specs().values()
+    assert (spec.engine, spec.greedy) == ("auto", False)
