@@ -135,6 +135,7 @@ def merge(
     identity = _merged_identity(shards)
     source = os.path.expanduser(shards[0].result.setting("shard", "prompts")) if prompts is None else prompts
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards)
+    _note_shorter_prompts(shards, problems, listener)
     identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems)}
     if "samples_file" in identity:
         identity["samples_file"]["problems"] = problems.hash
@@ -262,6 +263,16 @@ def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener:
     if any(problem.hash != judged.get(problem.id) for problem in problems.problems):
         raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
     return problems
+
+
+def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> None:
+    """A shard omits the problems that do not fit its context. It does not record the context, so we can't refuse it."""
+    lengths = {problem.id: problem.prompt_tokens or 0 for problem in problems.problems}
+    longest = {shard.path: max((lengths[name] for name in shard.scope.problems), default=0) for shard in shards}
+    path, tokens = min(longest, key=longest.__getitem__), max(longest.values())
+    if longest[path] < tokens and problems.hash != shards[0].result.setting("shard", "hash"):  # so some were omitted
+        advice = "if its context was shorter, run it again with that of the others"
+        listener(Note(f"note: other parts have prompts of {tokens:,} tokens, but {path} has none; {advice}"))
 
 
 def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult]) -> ProblemSet:

@@ -14,6 +14,7 @@ from halo_forge.models.base import Capabilities
 from halo_forge.problems import load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
+from halo_forge.runs import inputs
 from halo_forge.runs.execute import execute
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.merge import merge
@@ -161,6 +162,25 @@ def test_a_shard_in_which_no_problem_fits_the_context_is_merged(monkeypatch: pyt
 
     engine.capabilities = Capabilities(context=100)
     assert refusal(run_shards).startswith("2 problems of p would be sampled, but none fits the context of 100")
+
+
+@pytest.mark.parametrize(("contexts", "is_noted"), [((600, 600), False), ((600, 1100), True), ((9000, 9000), False)])
+def test_a_shard_with_a_shorter_context_gets_a_note(
+    contexts: tuple[int, int], is_noted: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_problems("abcd")
+    lengths = {"a": 500, "b": 500, "c": 1000, "d": 1000 if is_noted else 2000}
+    change_problems(monkeypatch, **{name: {"prompt_tokens": tokens} for name, tokens in lengths.items()})
+    monkeypatch.setattr("halo_forge.runs.merge.load_problems", vars(inputs)["load_problems"])
+    for number, context in enumerate(contexts, 1):
+        FakeEngine(capabilities=Capabilities(context=context)).install(monkeypatch)
+        run(shard=f"{number}/2", output=PARTS[number - 1])
+
+    events = Events()
+    merged(events=events)
+    advice = "if its context was shorter, run it again with that of the others"
+    note = f"note: other parts have prompts of 1,000 tokens, but parts/1.json has none; {advice}"
+    assert events.notes == ([note] if is_noted else [])
 
 
 def test_shards_whose_servers_got_different_prompts_are_refused() -> None:
