@@ -53,6 +53,7 @@ class CheckedRuns:
 
     plan: DryRun
     digests: dict[str, str]
+    judges: dict[str, JSONObject]  # for each title, what the run would record about its judge
 
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
@@ -73,7 +74,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     for title, spec in specs.items():
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
-    digests, runs = {}, {}
+    digests, judges, runs = {}, {}, {}
     precisions: dict[str, list[Precision]] = {}  # by problems, since models may differ in their workers or cluster
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
@@ -95,21 +96,10 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, judging, sampling)
+                judges[title] = judging.identity()
                 by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
-    return CheckedRuns(plan, digests)
-
-
-def judging_identity_in_child(spec: RunSpec, cancel: threading.Event) -> JSONObject:
-    """Run `judging_identity` in a child process, because it opens a sandbox."""
-    identity: JSONObject = call_in_child(f"{__name__}:judging_identity", spec, ignore, cancel)
-    return identity
-
-
-def judging_identity(spec: RunSpec, listener: Listener, cancel: threading.Event) -> JSONObject:
-    """What a run would record about its judge. No environment is built."""
-    with open_judging(choose_problems(spec).problems, spec, listener, cancel, dry_run=True) as judging:
-        return judging.identity()
+    return CheckedRuns(plan, digests, judges)
 
 
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:

@@ -38,7 +38,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.dry_run import plan_without_engines
-from halo_forge.runs.experiments.check import CheckRequest, check_in_child, judging_identity_in_child
+from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
@@ -51,7 +51,7 @@ from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_r
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
-from halo_forge.types import Problem
+from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -141,14 +141,15 @@ def plan_decision(
 def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> DryRun:
     looks, sampled = design.looks, [side for side in design.sides if isinstance(side, SampledModel)]
     first, last = looks[0], looks[-1]
+    stored = next((side.whole for side in design.sides if isinstance(side, StoredResult)), None)
     with id_file(design.ids) as only:
         last_look: dict[str, Any] = {"only": only, "samples": last.samples}
         specs = {side.name: RunSpec(**side.spec.given() | last_look) for side in sampled}
-        for side in design.sides:
-            if isinstance(side, StoredResult):
-                _check_same_judge(side.whole, specs[sampled[0].name], cancel)
-        if dry_run or sampled[0].spec.fresh:  # --fresh must not set the runs aside for a command that can't start
-            plan = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel).plan
+        if dry_run or stored is not None or sampled[0].spec.fresh:  # a command that can't start sets nothing aside
+            checked = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel)
+            plan = checked.plan
+            if stored is not None:
+                _check_same_judge(stored, checked.judges[sampled[0].name])
         else:
             plan = plan_without_engines(specs, last.alpha, cancel)
 
@@ -336,9 +337,9 @@ def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
         raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")
 
 
-def _check_same_judge(result: Result, other: RunSpec, cancel: threading.Event) -> None:
+def _check_same_judge(result: Result, judge: JSONObject) -> None:
     """Each look checks all settings, but those of the judge are known before any sample is paid for."""
-    run = {**result.run, "packages": {}, **judging_identity_in_child(other, cancel)}
+    run = {**result.run, "packages": {}, **judge}
     _check_comparable([result, result.model_copy(update={"run": run, "path": "this command"})])
 
 
