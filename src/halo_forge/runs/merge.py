@@ -290,7 +290,7 @@ def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult],
     """Mark the problems that a shard has not tried to judge. It is complete, so its machine could not judge them."""
     failed = {judged.sample.problem_id for judged in store.read_judged() if judged.verdict.score is None}
     # Its files may still have verdicts from an earlier session, so only its result shows what counts.
-    counted = {count.hash for shard in shards for count in (shard.result.problems or {}).values() if count.n}
+    counted = {count.hash for shard in shards for count in (shard.result.problems or {}).values()}
     untried = {p.id for p in problems.problems if p.fault is None and p.hash not in counted} - failed
     faults = {name: f"see {shard.path}" for shard in shards for name in untried.intersection(shard.scope.problems)}
     return mark_unjudgeable(problems, faults, allow_all=True)

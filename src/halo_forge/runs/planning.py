@@ -16,7 +16,7 @@ from pathlib import Path
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.registry import EngineRequest, ModelSource
 from halo_forge.problems.base import inferred_languages
-from halo_forge.runs.precision import ALPHA, predict
+from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages, longest_answer, longest_prompt
@@ -98,7 +98,8 @@ class Workload:
         """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
         is_greedy = all(self.sampling.of(problem).temperature == 0 for problem in self.problems)
         observations = len({problem.group or problem.id for problem in self.problems})
-        return predict(benchmark, len(self.problems), observations, 1 if is_greedy else self.spec.samples_each, alpha)
+        difference = smallest_difference(observations, 1 if is_greedy else self.spec.samples_each, alpha)
+        return Precision(benchmark, len(self.problems), half_width(observations), difference)
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:

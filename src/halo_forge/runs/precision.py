@@ -18,11 +18,6 @@ _POWER = 0.8
 _MODEL_VARIANCE, _SAMPLING_VARIANCE = 0.05, 0.20
 
 
-def predict(benchmark: str, problems: int, observations: int, samples: int, alpha: float) -> Precision:
-    """The precision of this many problems, of which each group is one of the `observations`."""
-    return Precision(benchmark, problems, half_width(observations), smallest_difference(observations, samples, alpha))
-
-
 def least_precise(precisions: Iterable[Precision]) -> Precision:
     """The one that limits a comparison of several models on a benchmark."""
     return max(precisions, key=lambda one: (one.smallest_difference or math.inf, one.half_width or math.inf))

@@ -37,7 +37,6 @@ from halo_forge.results.revisions import describe_judges, has_other_revision, pr
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
-from halo_forge.runs.dry_run import plan_without_engines
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
@@ -45,7 +44,7 @@ from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
-from halo_forge.runs.precision import least_precise, predict
+from halo_forge.runs.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
@@ -91,7 +90,7 @@ def decide(
     """
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
-    listener(Planned(_plan(design, listener, cancel, dry_run=False)))
+    listener(Planned(_checked_plan(design, listener, cancel)))
     if settings.fresh:  # all at once, since a decision that stops at its baseline is resumed without --fresh
         set_aside(design.folder / DECISION_FILE)
         for side in design.sides:
@@ -135,32 +134,30 @@ def plan_decision(
     models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
 ) -> DryRun:
     """The dry run of `decide`: the plan of its last look, which it reaches unless it stops early."""
-    return _plan(_prepare(models, prompts, settings, listener, cancel, dry_run=True), listener, cancel, dry_run=True)
+    design = _prepare(models, prompts, settings, listener, cancel, dry_run=True)
+    plan, looks = _checked_plan(design, listener, cancel), design.looks
+    if len(looks) == 1:
+        return plan
+    size = f"{pluralise(looks[0].problems, 'problem')} with 1 sample each"
+    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
 
 
-def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> DryRun:
-    looks, sampled = design.looks, [side for side in design.sides if isinstance(side, SampledModel)]
-    first, last = looks[0], looks[-1]
-    stored = next((side.whole for side in design.sides if isinstance(side, StoredResult)), None)
+def _checked_plan(design: _Design, listener: Listener, cancel: threading.Event) -> DryRun:
+    """Check the judge and both models before anything is sampled or set aside. Returns the plan of the last look."""
+    last, sampled = design.looks[-1], [side for side in design.sides if isinstance(side, SampledModel)]
     with id_file(design.ids) as only:
         last_look: dict[str, Any] = {"only": only, "samples": last.samples}
         specs = {side.name: RunSpec(**side.spec.given() | last_look) for side in sampled}
-        if dry_run or stored is not None or sampled[0].spec.fresh:  # a command that can't start sets nothing aside
-            checked = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel)
-            plan = checked.plan
-            if stored is not None:
-                _check_same_judge(stored, checked.judges[sampled[0].name])
-        else:
-            plan = plan_without_engines(specs, last.alpha, cancel)
+        checked = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel)
+    for side in design.sides:
+        if isinstance(side, StoredResult):
+            _check_same_judge(side.whole, checked.judges[sampled[0].name])
 
     # Only a run knows which problems fit its context, and only the design has the groups of a stored result.
-    groups = len(set(design.groups.values()))
-    of_design = predict(plan.precision[0].benchmark, len(design.ids), groups, last.samples, last.alpha)
-    plan = replace(plan, precision=(least_precise([*plan.precision, of_design]),))
-    if len(looks) == 1 or not dry_run:
-        return plan
-    size = f"{pluralise(first.problems, 'problem')} with 1 sample each"
-    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
+    (of_runs,), groups = checked.plan.precision, len(set(design.groups.values()))
+    difference = smallest_difference(groups, last.samples, last.alpha)
+    of_design = replace(of_runs, half_width=half_width(groups), smallest_difference=difference)
+    return replace(checked.plan, precision=(least_precise([of_runs, of_design]),))
 
 
 def _prepare(

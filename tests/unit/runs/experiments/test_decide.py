@@ -21,7 +21,7 @@ from halo_forge.comparison import margin
 from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
-from halo_forge.errors import Cancelled, EngineError, TooFewProblems, UserError
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
 from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
@@ -547,7 +547,7 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
         ([BAD, GOOD], {"k": 1}, "--k is for a single run; leave it out"),
         ([BAD, GOOD], {"model_name": "x"}, "--model-name is for both models; give two names, the baseline's first"),
         ([BAD, GOOD], {"engine": "nothing"}, "unknown engine 'nothing'"),
-        ([BAD, "scripted:no.jsonl"], {}, "there is no file no.jsonl"),
+        ([BAD, "scripted:no.jsonl"], {}, "no: there is no file no.jsonl"),
     ],
 )
 def test_a_mistake_is_refused_before_anything_is_sampled(
@@ -657,7 +657,7 @@ def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.Mo
 
     run(model=BAD, samples=1, output=None, seed=9)
     with monkeypatch.context() as patch:
-        patch.setattr(FromModel, "open", stop)
+        patch.setattr(FromModel, "skip_failed_set_ups", stop)
         with pytest.raises(KeyboardInterrupt):
             decided(BAD, SAME, max_samples=1)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8
@@ -816,3 +816,10 @@ def test_the_precision_counts_only_the_groups_that_fit_the_context(monkeypatch: 
     monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=1100))
     (precision,) = plan_decision([BAD, GOOD], "long-context", options(), Events(), threading.Event()).precision
     assert (precision.problems, precision.half_width) == (64, half_width(16))
+
+
+def test_the_baseline_is_not_sampled_if_the_server_of_the_candidate_is_down() -> None:
+    with serving() as server:
+        address = server.url
+    refusal(decided, BAD, address, kind=HaloForgeError)
+    assert not Path("results").exists()
