@@ -135,6 +135,7 @@ def merge(
     identity = _merged_identity(shards)
     source = os.path.expanduser(shards[0].result.setting("shard", "prompts")) if prompts is None else prompts
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards)
+    _note_shorter_prompts(shards, problems, listener)
     identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems)}
     if "samples_file" in identity:
         identity["samples_file"]["problems"] = problems.hash
@@ -264,6 +265,16 @@ def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener:
     return problems
 
 
+def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> None:
+    """A shard omits the problems that do not fit its context. It does not record the context, so we can't refuse it."""
+    lengths = {problem.id: problem.prompt_tokens or 0 for problem in problems.problems}
+    longest = {shard.path: max((lengths[name] for name in shard.scope.problems), default=0) for shard in shards}
+    path, tokens = min(longest, key=longest.__getitem__), max(longest.values())
+    if longest[path] < tokens and problems.hash != shards[0].result.setting("shard", "hash"):  # so some were omitted
+        advice = "if its context was shorter, run it again with that of the others"
+        listener(Note(f"note: other parts have prompts of {tokens:,} tokens, but {path} has none; {advice}"))
+
+
 def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult]) -> ProblemSet:
     """Carry over the shards' caveats about the model, because it may not be on this machine."""
     caveats = [caveat for shard in shards for caveat in shard.result.caveats]
@@ -279,7 +290,7 @@ def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult],
     """Mark the problems that a shard has not tried to judge. It is complete, so its machine could not judge them."""
     failed = {judged.sample.problem_id for judged in store.read_judged() if judged.verdict.score is None}
     # Its files may still have verdicts from an earlier session, so only its result shows what counts.
-    counted = {count.hash for shard in shards for count in (shard.result.problems or {}).values() if count.n}
+    counted = {count.hash for shard in shards for count in (shard.result.problems or {}).values()}
     untried = {p.id for p in problems.problems if p.fault is None and p.hash not in counted} - failed
     faults = {name: f"see {shard.path}" for shard in shards for name in untried.intersection(shard.scope.problems)}
     return mark_unjudgeable(problems, faults, allow_all=True)

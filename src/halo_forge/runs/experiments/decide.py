@@ -27,6 +27,7 @@ from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise,
 from halo_forge.models.base import is_url
 from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
+from halo_forge.problems import ProblemSet
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.decision_text import to_json
 from halo_forge.report.numbers import format_points
@@ -36,21 +37,20 @@ from halo_forge.results.revisions import describe_judges, has_other_revision, pr
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
-from halo_forge.runs.dry_run import plan_without_engines
-from halo_forge.runs.experiments.check import CheckRequest, check_in_child, judging_identity_in_child
+from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
-from halo_forge.types import Problem
+from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -90,7 +90,7 @@ def decide(
     """
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
-    listener(Planned(_plan(design, listener, cancel, dry_run=False)))
+    listener(Planned(_checked_plan(design, listener, cancel)))
     if settings.fresh:  # all at once, since a decision that stops at its baseline is resumed without --fresh
         set_aside(design.folder / DECISION_FILE)
         for side in design.sides:
@@ -134,29 +134,30 @@ def plan_decision(
     models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
 ) -> DryRun:
     """The dry run of `decide`: the plan of its last look, which it reaches unless it stops early."""
-    return _plan(_prepare(models, prompts, settings, listener, cancel, dry_run=True), listener, cancel, dry_run=True)
+    design = _prepare(models, prompts, settings, listener, cancel, dry_run=True)
+    plan, looks = _checked_plan(design, listener, cancel), design.looks
+    if len(looks) == 1:
+        return plan
+    size = f"{pluralise(looks[0].problems, 'problem')} with 1 sample each"
+    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
 
 
-def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> DryRun:
-    looks, sampled = design.looks, [side for side in design.sides if isinstance(side, SampledModel)]
-    first, last = looks[0], looks[-1]
+def _checked_plan(design: _Design, listener: Listener, cancel: threading.Event) -> DryRun:
+    """Check the judge and both models before anything is sampled or set aside. Returns the plan of the last look."""
+    last, sampled = design.looks[-1], [side for side in design.sides if isinstance(side, SampledModel)]
     with id_file(design.ids) as only:
         last_look: dict[str, Any] = {"only": only, "samples": last.samples}
         specs = {side.name: RunSpec(**side.spec.given() | last_look) for side in sampled}
-        for side in design.sides:
-            if isinstance(side, StoredResult):
-                _check_same_judge(side.whole, specs[sampled[0].name], cancel)
-        if dry_run:
-            plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
-        else:
-            plan = plan_without_engines(specs, last.alpha, cancel)
-    if (groups := len(set(design.groups.values()))) < len(design.ids):  # the runs lack a stored result's groups
-        width, difference = half_width(groups), smallest_difference(groups, last.samples, last.alpha)
-        plan = replace(plan, precision=(replace(plan.precision[0], half_width=width, smallest_difference=difference),))
-    if len(looks) == 1 or not dry_run:
-        return plan
-    size = f"{pluralise(first.problems, 'problem')} with 1 sample each"
-    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
+        checked = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel)
+    for side in design.sides:
+        if isinstance(side, StoredResult):
+            _check_same_judge(side.whole, checked.judges[sampled[0].name])
+
+    # Only a run knows which problems fit its context, and only the design has the groups of a stored result.
+    (of_runs,), groups = checked.plan.precision, len(set(design.groups.values()))
+    difference = smallest_difference(groups, last.samples, last.alpha)
+    of_design = replace(of_runs, half_width=half_width(groups), smallest_difference=difference)
+    return replace(checked.plan, precision=(least_precise([of_runs, of_design]),))
 
 
 def _prepare(
@@ -182,7 +183,7 @@ def _prepare(
     names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
     folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
-    problems = [problem for problem in problem_set.problems if problem.fault is None]
+    problems = _judgeable(problem_set)
     outputs = [folder / f"{name}.json" for name in names]
     revision = _prompt_revision(entries, outputs, spec, listener)
     sides: list[Contender] = []
@@ -208,8 +209,6 @@ def _prepare(
             run = RunSpec(**entry.given() | changes)
             earlier = earlier_runs(name, run, problem_set)
             sides.append(SampledModel(name, run, without_events(listener, Planned, Finished), cancel, earlier))
-    if not problems:
-        raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if lost := len(problem_set.problems) - len(problems):
         listener(Note(f"note: {pluralise(lost, 'problem')} left out, which cannot be judged or which the result lacks"))
 
@@ -219,9 +218,8 @@ def _prepare(
     ids = sorted((problem.id for problem in problems), key=shuffled_position)
     page = page_output(settings.html, folder.name, creates=folder)
     _declare_files(sides, folder, page)
-    looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
+    looks = _checked_looks(problems, sides, settings, listener)
     groups = {without_home(problem.id): problem.group or problem.id for problem in problems}  # by a result's ids
-    _check_enough_problems(question, looks, len(set(groups.values())), listener)
     return _Design(question, sides, ids, groups, looks, folder, path_of(page))
 
 
@@ -336,9 +334,9 @@ def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
         raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")
 
 
-def _check_same_judge(result: Result, other: RunSpec, cancel: threading.Event) -> None:
+def _check_same_judge(result: Result, judge: JSONObject) -> None:
     """Each look checks all settings, but those of the judge are known before any sample is paid for."""
-    run = {**result.run, "packages": {}, **judging_identity_in_child(other, cancel)}
+    run = {**result.run, "packages": {}, **judge}
     _check_comparable([result, result.model_copy(update={"run": run, "path": "this command"})])
 
 
@@ -357,30 +355,36 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     return 1 if sampling.temperature == 0 else limit  # at 0, all samples would be the same
 
 
-def check_size(problems: Sequence[Problem], settings: DecideSettings) -> None:
+def check_size(problem_set: ProblemSet, settings: DecideSettings) -> None:
     """Raise `TooFewProblems` if `decide` would. It needs no model, so it can run before one is made."""
-    problems = [problem for problem in problems if problem.fault is None]
-    if not problems:
-        raise UserError("no problem can be judged; see why with halo-forge data check")
-    looks = plan_looks(len(problems), _max_samples((), settings, ignore))
-    groups = {problem.group or problem.id for problem in problems}
-    _check_enough_problems(Question.of(settings.require, settings.margin), looks, len(groups), ignore)
+    _checked_looks(_judgeable(problem_set), (), settings, ignore)
 
 
-def _check_enough_problems(question: Question, looks: Sequence[Look], observations: int, listener: Listener) -> None:
-    """Raise if there are too few problems for any decision. Warn if there are too few to show equivalence."""
-    last = looks[-1]
+def _judgeable(problem_set: ProblemSet) -> list[Problem]:
+    if problems := [problem for problem in problem_set.problems if problem.fault is None]:
+        return problems
+    raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
+
+
+def _checked_looks(
+    problems: Sequence[Problem], sides: Sequence[Contender], settings: DecideSettings, listener: Listener
+) -> tuple[Look, ...]:
+    """Plan the looks. Raise if there are too few problems for any decision, and warn if too few to show equivalence."""
+    question = Question.of(settings.require, settings.margin)
+    looks = plan_looks(len(problems), _max_samples(sides, settings, listener))
+    observations = len({problem.group or problem.id for problem in problems})
     samples = min(len(looks), 2)  # with 2, even a few groups are checked at the level of the last of several looks
-    unit = "problem" if observations == last.problems else "problem group"
+    unit = "problem" if observations == len(problems) else "problem group"
     size = pluralise(observations, unit)
     if not can_settle(question, observations, samples):
         needed = f"give at least {fewest_problems(question, samples)} {unit}s, better a hundred"
         raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
-    zero_differences = [0.0] * observations
-    if question.margin_points and not question.is_settled(*margin.margin_interval(zero_differences, last.alpha)):
-        total = margin.problems_to_settle(zero_differences, question.is_settled, last.alpha)
-        if total is not None:
-            listener(Note(f"note: {size} can settle only a large difference; two equal models need at least {total}"))
+
+    ties, alpha = [0.0] * observations, looks[-1].alpha
+    lacks_problems = question.margin_points and not question.is_settled(*margin.margin_interval(ties, alpha))
+    if lacks_problems and (total := margin.problems_to_settle(ties, question.is_settled, alpha)):
+        listener(Note(f"note: {size} can settle only a large difference; two equal models need at least {total}"))
+    return looks
 
 
 def _save_with_looks(result: Result, role: str, question: Question, planned: Sequence[Look], number: int) -> Result:

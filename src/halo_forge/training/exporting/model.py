@@ -73,7 +73,7 @@ class ExportCheck:
         problem_set = choose_problems(run).problems
         load_few_shot(run, problem_set, ignore)
         declare(reads=[prompts], writes=[page_output(settings.html, _CHECK)])
-        check_size(problem_set.problems, settings)
+        check_size(problem_set, settings)
         return cls(prompts, settings)
 
 

@@ -21,7 +21,7 @@ from halo_forge.comparison import margin
 from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
-from halo_forge.errors import EngineError, TooFewProblems, UserError
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
 from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
@@ -38,7 +38,7 @@ from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.steps import StepLog
 from halo_forge.training.summary import record_groups
 from halo_forge.types.episode import Step
-from halo_forge.types.events import Finished, Planned, Progress
+from halo_forge.types.events import Event, Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
 from support.comparing import changed, result
@@ -139,7 +139,8 @@ def test_equal_models_get_more_problems_in_the_order_of_the_seed_and_then_more_s
     assert notes[6:8] == [f"look 3 of 3, 44 problems, 2 samples each: {name}" for name in ("bad", "same")]
     low, high = (100 * bound for bound in (decision.looks[-1].low, decision.looks[-1].high))
     assert notes[8].replace("\N{MINUS SIGN}", "-") == f"not settled: {low:+.1f} to {high:+.1f} pts"
-    assert [spec.fresh for spec in calls] == [True, True, False, False, False, False]
+    _check, *runs = calls
+    assert [spec.fresh for spec in runs] == [True, True, False, False, False, False]
 
     in_order = sorted(ids, key=lambda name: hashlib.sha256(f"3\0{name}".encode()).digest())
     assert {line["problem_id"] for line in read_lines("out/bad.samples.jsonl")[:32]} == set(in_order[:32])
@@ -546,7 +547,7 @@ def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
         ([BAD, GOOD], {"k": 1}, "--k is for a single run; leave it out"),
         ([BAD, GOOD], {"model_name": "x"}, "--model-name is for both models; give two names, the baseline's first"),
         ([BAD, GOOD], {"engine": "nothing"}, "unknown engine 'nothing'"),
-        ([BAD, "scripted:no.jsonl"], {}, "there is no file no.jsonl"),
+        ([BAD, "scripted:no.jsonl"], {}, "no: there is no file no.jsonl"),
     ],
 )
 def test_a_mistake_is_refused_before_anything_is_sampled(
@@ -656,7 +657,7 @@ def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.Mo
 
     run(model=BAD, samples=1, output=None, seed=9)
     with monkeypatch.context() as patch:
-        patch.setattr(FromModel, "open", stop)
+        patch.setattr(FromModel, "skip_failed_set_ups", stop)
         with pytest.raises(KeyboardInterrupt):
             decided(BAD, SAME, max_samples=1)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8
@@ -748,10 +749,17 @@ def test_a_decision_that_gets_more_problems_keeps_its_token_limit() -> None:
 
 
 def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -> None:
-    problems = load_problems("p.jsonl").problems
-    check_size(problems, options())
+    whole = load_problems("p.jsonl")
+    check_size(whole, options())
+    broken = (replace(one, fault="broken") for one in whole.problems[3:])
     with pytest.raises(TooFewProblems, match="with 3 problems"):
-        check_size([*problems[:3], *(replace(one, fault="broken") for one in problems[3:])], options())
+        check_size(replace(whole, problems=(*whole.problems[:3], *broken)), options())
+
+
+def test_a_stored_baseline_is_not_blamed_if_no_problem_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(model=BAD, samples=1)
+    change_problems(monkeypatch, **{name: {"fault": "broken"} for name in IDS})
+    assert refusal(planned, "r.json", GOOD).startswith("no problem of p can be judged")
 
 
 def test_the_caveats_of_a_part_do_not_show_the_home_directory(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -772,3 +780,46 @@ def test_a_baseline_from_a_comparison_of_later_tries_counts_with_its_first_try()
     write_lines("bad.jsonl", lines)
     baseline = AfterTries.of(run(model=BAD, samples=1, tries=2)[0], 2)
     assert decided(baseline, GOOD)[0].baseline.pass_at_k == {1: 0}
+
+
+def test_a_copy_that_is_stopped_has_its_problems_but_not_the_trackers_of_the_original() -> None:
+    def stop_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    run(model=BAD, samples=1, limit=2, output=None)
+    write_lines("results/bad-p.trackers.jsonl", [{"run": "id", "tracker": "mlflow", "record": "hash"}])
+    cancel = threading.Event()
+    with pytest.raises(Cancelled):
+        decide([BAD, GOOD], "p.jsonl", options(output="out"), stop_at_the_start, cancel)
+    assert read_lines("out/bad.problems.jsonl") == read_lines("results/bad-p.problems.jsonl")
+    assert not Path("out/bad.trackers.jsonl").exists()
+
+
+def test_a_decision_on_a_set_with_a_longer_name_is_not_reused() -> None:
+    write_problems("uvwxyz", "other-p.jsonl")
+    write_answers("bad.jsonl", **dict.fromkeys([*IDS, *"uvwxyz"], (NO_CODE,)))
+    run(model=BAD, prompts="other-p.jsonl", output="results/decide-bad-vs-good-other-p/bad.json")
+    run(model=BAD, samples=1, output=None)
+    (found,) = earlier_runs("bad", spec(), load_problems("p.jsonl"))
+    assert found.result == Path("results/bad-p.json")
+
+
+def test_a_fresh_decision_that_is_refused_sets_nothing_aside() -> None:
+    decided(BAD, GOOD)
+    before = files_in()
+    assert "verifier 'gcc' cannot judge bash" in refusal(decided, BAD, GOOD, fresh=True, verifier="gcc")
+    assert files_in() == before
+
+
+def test_the_precision_counts_only_the_groups_that_fit_the_context(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=1100))
+    (precision,) = plan_decision([BAD, GOOD], "long-context", options(), Events(), threading.Event()).precision
+    assert (precision.problems, precision.half_width) == (64, half_width(16))
+
+
+def test_the_baseline_is_not_sampled_if_the_server_of_the_candidate_is_down() -> None:
+    with serving() as server:
+        address = server.url
+    refusal(decided, BAD, address, kind=HaloForgeError)
+    assert not Path("results").exists()

@@ -10,6 +10,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.runs.experiments.suite_file import Suite, read_settings, read_suite
+from support.running import Events
 
 BOTH = 'models = ["a.gguf", "b.gguf"]\nbenchmarks = ["demo"]\n'
 
@@ -82,11 +83,11 @@ def test_each_shard_of_a_cell_has_its_own_result_unless_the_cell_has_a_run() -> 
 
 def test_another_spelling_of_an_entrys_file_keeps_its_run_and_gets_a_warning() -> None:
     read = suite('[[models]]\nmodel = "scripted:sub/a.jsonl"\nseed = 1')
-    warnings: list[str] = []
+    events = Events()
     for model in ("scripted:sub/a.jsonl", "a", "scripted:b.jsonl"):
-        read.one_run({"model": model}, warnings.append)
-    assert "seed" not in read.one_run({"model": "scripted:./sub/a.jsonl"}, warnings.append)
-    assert warnings == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
+        read.one_run({"model": model}, events)
+    assert "seed" not in read.one_run({"model": "scripted:./sub/a.jsonl"}, events)
+    assert events.notes == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
 
 
 def test_one_run_of_a_suite() -> None:
@@ -283,3 +284,15 @@ def test_top_level_sampling_applies_again_if_a_benchmarks_greedy_is_overridden()
     sampling = [(spec.samples_each, spec.sampling_settings().temperature) for spec in read.specs().values()]
     assert sampling == [(1, 0), (5, 0.2), (5, 0.6), (3, 0.2)]
     assert read.one_run({"model": "a", "samples": 3})["temperature"] == 0.2
+
+
+def test_every_model_gets_the_problems_of_a_generator() -> None:
+    rows = ({"id": name, "prompt": "Say ok."} for name in "xy")
+    specs = read_suite({"models": ["a.gguf", "b.gguf"], "benchmarks": {"mine": rows}}).specs()
+    assert [len(list(spec.prompts)) for spec in specs.values()] == [2, 2]  # type: ignore[arg-type]
+
+
+def test_none_asks_for_the_default_of_any_setting() -> None:
+    content = {"models": [{"model": "a.gguf", "engine": None}], "benchmarks": ["demo"], "greedy": None}
+    (spec,) = read_suite(content).specs().values()
+    assert (spec.engine, spec.greedy) == ("auto", False)
