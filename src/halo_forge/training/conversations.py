@@ -56,14 +56,12 @@ class Conversation:
     Attributes:
         answers: the positions of the messages to learn.
         name: for error messages.
-        added: how many messages were put before those of the user's file. Error messages do not count them.
     """
 
     messages: list[JSONObject]
     tools: Sequence[JSONObject]
     answers: Sequence[int]
     name: str
-    added: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +169,7 @@ class _Encoder:
     def _check_calls_and_results(self) -> None:
         """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
         messages = self._messages[: self._conversation.answers[-1] + 1]
-        marked_messages, sentinel_locations = _with_sentinels(messages, self._conversation.added)
+        marked_messages, sentinel_locations = _with_sentinels(messages)
         text = self._render(marked_messages, is_answered=True)
         for sentinel, meaning in sentinel_locations.items():
             if sentinel not in text:
@@ -203,7 +201,7 @@ class _Encoder:
                 answer = self._without_template(prompt, message)
             return self._split_end(answer, message)
         if answer is None:
-            what = f"the model's chat template writes 'messages[{position - self._conversation.added}]'"
+            what = f"the model's chat template writes 'messages[{position}]'"
             raise Unlearnable(f"{what} so that it cannot follow its prompt; record episodes with --agent-format text")
         answer, end = self._split_end(answer, message)
         after_thinking = text[thinking.answer_start(text) or 0 :].lstrip()  # a template may reformat the thinking
@@ -307,7 +305,7 @@ def _without_empty_thinking(answer: str) -> str:
     return rest.lstrip("\n") if opening.strip() == marks.start else answer
 
 
-def _with_sentinels(messages: list[JSONObject], added: int) -> tuple[list[JSONObject], dict[str, str]]:
+def _with_sentinels(messages: list[JSONObject]) -> tuple[list[JSONObject], dict[str, str]]:
     """The messages with a unique string in each call and each result, and a description of where each one is."""
     sentinel_locations: dict[str, str] = {}
 
@@ -320,7 +318,7 @@ def _with_sentinels(messages: list[JSONObject], added: int) -> tuple[list[JSONOb
         return call | {"function": call["function"] | {"arguments": {"mark": mark(where)}}}
 
     marked_messages = [dict(message) for message in messages]
-    for position, message in enumerate(marked_messages, start=-added):
+    for position, message in enumerate(marked_messages):
         where = f"messages[{position}]"
         if message["role"] == "tool":
             message["content"] += mark(f"the result in '{where}'")

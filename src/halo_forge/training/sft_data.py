@@ -15,9 +15,10 @@ import re
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BeforeValidator
+from pydantic import AfterValidator, BeforeValidator, ValidationError
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
@@ -36,7 +37,7 @@ from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.messages import parse_if_json
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.fields import Characters, StrictRecord, Text, checked
+from halo_forge.problems.fields import Characters, StrictRecord, Text, error_message
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.rows import TEST_COLUMNS, has_tests
 from halo_forge.training.conversations import (
@@ -85,11 +86,6 @@ def _validate_json(value: JSONObject) -> JSONObject:
     return value
 
 
-def _refuse_function_call(value: object) -> None:
-    if value is not None:
-        raise PydanticCustomError("function_call", "is an old form of a tool call; write it as 'tool_calls'")
-
-
 _Object = Annotated[dict[str, Any], BeforeValidator(parse_if_json), AfterValidator(_validate_json)]
 
 
@@ -120,7 +116,7 @@ class MessageRecord(StrictRecord):
     reasoning_content: Characters | None = None
     reasoning: Characters | None = None
     thinking: Characters | None = None
-    function_call: Annotated[None, BeforeValidator(_refuse_function_call)] = None
+    function_call: object = None
 
     def for_template(self) -> JSONObject:
         """The message without empty keys, because some templates only test whether a key is present."""
@@ -145,7 +141,6 @@ class TextsRecord(StrictRecord):
 class ConversationRecord(StrictRecord):
     """A line with a conversation."""
 
-    system: Characters | None = None
     messages: list[MessageRecord]
     tools: Annotated[list[_Object] | None, BeforeValidator(lambda tools: parse_if_json(tools) or None)] = None
 
@@ -209,7 +204,7 @@ def _hub_records(name: str, source: Source) -> Iterator[Record]:
         raise source.invalid(f"{what}; give a JSONL file") from error
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass
 class _Reader:
     """Converts records into examples of at most `max_length` tokens."""
 
@@ -217,6 +212,7 @@ class _Reader:
     tokenizer: PromptTokenizer
     max_length: int
     columns: Columns | None
+    where: str = ""  # the place of the current record, for error messages
 
     def read(self, records: Iterable[Record], cancel: threading.Event) -> Encoded:
         all_encoded = Encoded()
@@ -226,15 +222,17 @@ class _Reader:
         good_rows = bad_rows = 0
         for record in records:
             stop_if_cancelled(cancel)
+            self.where = self.source.at(record)
             row = Row(record.data, self.columns, record.columns)
-            absent -= row.names
+            absent.difference_update(row.names)
             try:
-                encoded = Encoded() if row.is_bad() else self._encode(row, record)
+                encoded = Encoded() if row.is_bad() else self._encode(row)
             except _UnusableRow as error:
-                unusable.append(self.source.invalid(str(error), record))
+                unusable.append(self.source.invalid(row.with_own_names(str(error)), record))
                 continue
-            except (UnreadableRow, Unlearnable) as error:
-                raise self.source.invalid(str(error), record) from None
+            except (UnreadableRow, Unlearnable, ValidationError) as error:
+                what = error_message(error) if isinstance(error, ValidationError) else str(error)
+                raise self.source.invalid(row.with_own_names(what), record) from None
             if encoded.examples:
                 all_encoded.add(encoded)
                 good_rows += 1
@@ -260,39 +258,27 @@ class _Reader:
             all_encoded.notes.append(f"note: these columns are not read: {names}; to use them, {NAME_COLUMNS}")
         return all_encoded
 
-    def _encode(self, row: Row, record: Record) -> Encoded:
-        as_chat = self.tokenizer.style is PromptStyle.CHAT
-        record = replace(record, data=row.converted(as_chat, lambda prompt: self._is_in_own_template(prompt, record)))
-        if "messages" in record.data:
-            encoded = self._conversation(record)
+    def _encode(self, row: Row) -> Encoded:
+        data = row.converted(self.tokenizer.style is PromptStyle.CHAT, self._is_in_own_template)
+        if "messages" in data:
+            encoded = self._conversation(data)
+        elif blank := next((key for key, value in data.items() if is_blank(value)), None):
+            raise _UnusableRow(row.about_blank(blank))
         else:
-            for name, value in record.data.items():
-                if is_blank(value):
-                    raise _UnusableRow(self._about_empty(name, value, row))
-            data = checked(TextsRecord, record, self.source)
-            encoded = self._text(data.text, record) if data.text else self._pair(data.prompt, data.completion, record)
+            texts = TextsRecord.model_validate(data)
+            encoded = self._text(texts.text) if texts.text else self._pair(texts.prompt, texts.completion)
         if (length := encoded.longest) > self.max_length:
             what = f"an answer has {length} tokens with its prompt, and the model was made for {self.max_length}"
             raise _UnusableRow(f"{what}; leave it out")
         return encoded
 
-    def _about_empty(self, name: str, value: object, row: Row) -> str:
-        advice = "give 'prompt' and 'completion', or 'messages'"
-        if self.columns is not None:
-            name = (self.columns.prompt if name == "prompt" else self.columns.answer)[0]
-            advice = "fill it, or leave the row out"
-        elif value is None and row.unread:
-            advice = f"to use {', '.join(map(quote, row.unread.values()))}, {NAME_COLUMNS}"
-        return f"{quote(name)} is {'missing' if value is None else 'empty'}; {advice}"
-
-    def _pair(self, prompt: str, completion: str, record: Record) -> Encoded:
+    def _pair(self, prompt: str, completion: str) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
         elif is_blank(without_end(self.tokenizer, completion)):
             raise _UnusableRow("the answer has only an end token; leave the row out")
-        elif self._is_in_own_template(prompt, record):
-            tokens = self.tokenizer.encode_answer(prompt)
-            start = self.tokenizer.encode_messages(QUESTION, self.source.at(record))[0]
+        elif self._is_in_own_template(prompt):
+            tokens, start = self.tokenizer.encode_answer(prompt), self._template_start
             if tokens[0] != start and (with_bos := self.tokenizer.encode_text(prompt))[0] == start:
                 tokens = with_bos  # many scripts remove the template's BOS, because their trainer adds one
         else:
@@ -300,21 +286,26 @@ class _Reader:
             if messages := chatml_messages(prompt + completion):
                 whole_in_prompt = [a for a, b in zip(chatml_messages(prompt), messages, strict=False) if a == b]
                 turns = continued(whole_in_prompt, messages)
-            return self._conversation(replace(record, data={"messages": turns}))
+            return self._conversation({"messages": turns})
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[_raw_fingerprint(prompt)])
 
-    def _is_in_own_template(self, prompt: str, record: Record) -> bool:
-        """Whether a prompt ends with what the model's chat template puts between a question and its answer."""
-        if not self.tokenizer.has_template:
-            return False
-        rendered = self.tokenizer.render_messages(QUESTION, (), self.source.at(record))
-        ending = rendered.rpartition(QUESTION[0]["content"])[2].strip()
-        return bool(ending) and prompt.rstrip().endswith(ending)
+    def _is_in_own_template(self, prompt: str) -> bool:
+        return bool(self._template_ending) and prompt.rstrip().endswith(self._template_ending)
 
-    def _text(self, text: str, record: Record) -> Encoded:
+    @cached_property
+    def _template_start(self) -> int:
+        return self.tokenizer.encode_messages(QUESTION, self.where)[0]
+
+    @cached_property
+    def _template_ending(self) -> str:
+        """What the model's chat template puts between a question and its answer."""
+        rendered = self.tokenizer.render_messages(QUESTION, (), self.where) if self.tokenizer.has_template else ""
+        return rendered.rpartition(QUESTION[0]["content"])[2].strip()
+
+    def _text(self, text: str) -> Encoded:
         """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
-            return self._conversation(replace(record, data={"messages": messages}))
+            return self._conversation({"messages": messages})
         first, *rest = self._raw_tokens(text)
         answer = with_end(self.tokenizer, rest) if without_end(self.tokenizer, text) == text else tuple(rest)
         if not answer:
@@ -326,29 +317,30 @@ class _Reader:
         has_own_bos = rest[:1] == [first] and rest == self.tokenizer.encode_answer(text)
         return rest if has_own_bos else [first, *rest]
 
-    def _conversation(self, record: Record) -> Encoded:
-        data = checked(ConversationRecord, record, self.source)
+    def _conversation(self, converted: JSONObject) -> Encoded:
+        data = ConversationRecord.model_validate(converted)
         if self.tokenizer.style is not PromptStyle.CHAT:
-            what = "'messages' need a chat model and --prompt-style chat"
-            raise UnreadableRow(f"{what}; otherwise give 'prompt' and 'completion'")
+            what = "'messages' has a conversation, which needs a chat model and --prompt-style chat"
+            raise UnreadableRow(f"{what}; otherwise give texts as 'prompt' and 'completion'")
         questions = [message.content for message in data.messages if message.role == "user"]
         if any(map(TURN_START.match, questions)):
             what = "a prompt is written in a chat template already, and would get the model's template too"
-            raise UnreadableRow(f"{what}; give its plain text, or a 'prompt' with --prompt-style completion")
+            raise UnreadableRow(f"{what}; give its plain text, or a prompt with --prompt-style completion")
         for position, message in enumerate(data.messages):
+            if message.function_call is not None:
+                raise UnreadableRow(f"'messages[{position}].function_call' is an old form; write it as 'tool_calls'")
             if message.tool_calls and message.role != "assistant":
                 raise UnreadableRow(f"'messages[{position}]' has tool calls; give it the role assistant")
             if message.tool_calls and not data.tools:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
                 raise UnreadableRow(f"{what}; add the definitions that the model is to get in its prompt")
-        system = [] if data.system is None else [MessageRecord(role="system", content=data.system)]
-        messages = [message.for_template() for message in system + data.messages]
+
+        messages = [message.for_template() for message in data.messages]
         for earlier in messages[:-1]:
             if earlier["role"] == "assistant":  # the template adds its end token
                 earlier["content"] = without_end(self.tokenizer, earlier["content"])
-        answers = _answer_positions(self.tokenizer, system + data.messages, len(system))
-        conversation = Conversation(messages, data.tools or (), answers, self.source.at(record), len(system))
-        encoded = encode_conversation(self.tokenizer, conversation)
+        answers = _answer_positions(self.tokenizer, data.messages)
+        encoded = encode_conversation(self.tokenizer, Conversation(messages, data.tools or (), answers, self.where))
         if all(map(is_blank, questions)):  # then the system prompt has the task
             questions = [message["content"] for message in messages if message["role"] == "system"]
         return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
@@ -359,7 +351,7 @@ def _raw_fingerprint(text: str) -> Fingerprint:
     return Fingerprint.of_text(_TEMPLATE_MARK.sub("\n\n", text))
 
 
-def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord], added: int) -> list[int]:
+def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord]) -> list[int]:
     answers = [position for position, message in enumerate(messages) if message.role == "assistant" and position > 0]
     if not answers:
         what = "no message is an answer (an assistant message after another one)"
@@ -369,5 +361,5 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord],
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
         if is_blank(without_end(tokenizer, messages[position].content)) and not messages[position].tool_calls:
-            raise _UnusableRow(f"'messages[{position - added}].content' is empty, and is an answer to learn; fill it")
+            raise _UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

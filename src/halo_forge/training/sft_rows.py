@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, quote
 from halo_forge.models.messages import as_objects, parse_if_json
 from halo_forge.types import JSONObject
 
@@ -27,6 +27,8 @@ _SYSTEM_PROMPTS = ("system", "system_prompt")
 _MARKS = ("label", "kto_tag", "weight", "reward", "passed", "correct", "is_correct", "success", "resolved", "verified")
 _MESSAGE_MARKS = ("weight", "loss", "train", "training")  # OpenAI's, ms-swift's and axolotl's
 _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer": "system", "observation": "tool"}
+_SHAREGPT_KEYS = {"role": "from", "content": "value"}
+_OUR_FIELD = re.compile(r"'(prompt|completion|text|messages)(?:\[(\d+)\])?(?:\.([^']+))?'")  # 'messages[1].role'
 _SQL = re.compile(r"\W*(SELECT|WITH)\b.*\bFROM\b", re.DOTALL | re.IGNORECASE)
 _CHATML_TURN = re.compile(  # a turn without its end token ends where the next one starts
     r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)"
@@ -65,18 +67,20 @@ class Row:
     """A row whose columns may have any letter case.
 
     Attributes:
-        names: all columns in lower case, also the empty ones. Those of a table are in its `header`.
-        unread: the columns that have a value and have not been used so far, by their names in lower case.
+        names: all columns, also the empty ones, by their names in lower case. Those of a table are in its `header`.
+        unread: those of `names` that have a value and have not been used so far.
     """
 
     def __init__(self, data: JSONObject, columns: Columns | None = None, header: Sequence[str] = ()) -> None:
         self._columns = columns
         data = _with_only_instance(data)
-        self.names = {name.lower() for name in (*header, *data)}
+        self.names = {name.lower(): name for name in (*header, *data)}
         data = {name: _with_parsed_messages(value) for name, value in data.items() if not _is_missing(value)}
         self._cells = {name.lower(): value for name, value in data.items()}
         self._text = str(self._cells.get("text", ""))
         self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
+        self._origins: dict[str, str] = {}  # the column of the completion, and that of the prompt, text or messages
+        self._turn_origins: list[tuple[str, Any]] = []  # where each message is in the row, and what is written there
 
     def is_bad(self) -> bool:
         named = () if self._columns is None else self._columns.names
@@ -87,19 +91,22 @@ class Row:
         """The row with our keys. A prompt or a completion that it lacks is ``None``."""
         if self._columns is not None:
             question, answer = self._joined(self._columns.prompt), self._joined(self._columns.answer)
+            self._origins = {"prompt": " + ".join(self._columns.prompt), "completion": " + ".join(self._columns.answer)}
         elif names := self._present(_CONVERSATIONS):
+            column = self._origins["prompt"] = self.names[names[0]]
             messages = parse_if_json(self._take(names[0]))
-            _refuse_python_syntax(messages, f"'{names[0]}'")
+            _refuse_python_syntax(messages, f"'{column}'")
             if not isinstance(messages, list):  # such as the conversation's id
-                raise UnreadableRow(f"'{names[0]}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
-            return self._conversation(messages)
-        elif self.names.intersection(_CONVERSATIONS) and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):
+                raise UnreadableRow(f"'{column}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
+            return self._conversation(self._turns("user", messages, column))
+        elif self.names.keys() & _CONVERSATIONS and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):
             return self._conversation([])  # it is empty
         else:
             answer = self._answer()
             question = self._question(answer)
             is_asked_in_text = all(line in self._text for line in str(question).splitlines())
             if "text" in self.unread and (question is None or (answer is None and is_asked_in_text)):
+                self._origins["prompt"] = self.names["text"]
                 return {"text": self._take("text")}
             if "text" in self.names and question is None and answer is None:
                 return {"text": ""}
@@ -110,21 +117,42 @@ class Row:
         if is_blank(question) or is_blank(answer):
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
-            return self._conversation(continued(_turns("user", question), _turns("assistant", answer)))
+            asked = self._turns("user", question, self._origins["prompt"])
+            return self._conversation(continued(asked, self._turns("assistant", answer, self._origins["completion"])))
         if not (isinstance(question, str) and isinstance(answer, str)):
             raise UnreadableRow(f"the {'answer' if isinstance(question, str) else 'prompt'} is no text; {NAME_COLUMNS}")
         is_plain = not TURN_START.match(question)
         if as_chat and is_plain and self._present((*_SYSTEM_PROMPTS, "history")) and not in_own_template(question):
-            history = parse_if_json(self._take("history")) or []  # Alpaca's pairs of a question and its answer
-            turns = []
-            for pair in [*(history if isinstance(history, list) else [history]), [question, answer]]:
-                if not isinstance(pair, list) or len(pair) != 2:
-                    raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
-                turns += _turns("user", pair[0]) + _turns("assistant", pair[1])
+            turns = self._history() + self._turns("user", question, self._origins["prompt"])
+            turns += self._turns("assistant", answer, self._origins["completion"])
             return self._conversation(turns)  # a prompt in a template has its system prompt and history already
         if not as_chat and is_plain and question != self._cells.get("prompt"):
             question += "\n"  # only a `prompt` is written so that its answer can follow at once
         return {"prompt": question, "completion": answer}
+
+    def about_blank(self, key: str) -> str:
+        """The error about a key of the converted row that has no text."""
+        if key == "text" or self._origins[key]:
+            return f"'{key}' is empty; fill it, or leave the row out"
+        if self.unread:
+            return f"'{key}' is missing; to use {', '.join(map(quote, self.unread.values()))}, {NAME_COLUMNS}"
+        return f"'{key}' is missing; give 'prompt' and 'completion', or 'messages'"
+
+    def with_own_names(self, error: str) -> str:
+        """An error about the converted row, whose first field gets its name in the file: ``conversations[1].value``."""
+        return _OUR_FIELD.sub(self._own_name, error, count=1)
+
+    def _own_name(self, field: re.Match[str]) -> str:
+        ours, position, key = field.groups()
+        if position is None or not self._turn_origins:  # the turns of a text in ChatML have only their numbers
+            return field[0].replace(ours, self._origins.get(ours if ours == "completion" else "prompt") or ours, 1)
+        place, turn = self._turn_origins[int(position)]
+        if key is None or not isinstance(turn, dict):
+            return quote(place)
+        return quote(f"{place}.{_SHAREGPT_KEYS.get(key, key) if turn.get('from') and key not in turn else key}")
+
+    def _spelled(self, names: Sequence[str]) -> str:
+        return " + ".join(self.names[name] for name in names)
 
     def _present(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if name in self.unread]
@@ -144,13 +172,14 @@ class Row:
         return self._cells[name] if self.unread.pop(name, None) else None
 
     def _answer(self) -> Any:
-        others = sorted(filter(_ANSWER.fullmatch, self.names - {"completion"}))
+        others = sorted(filter(_ANSWER.fullmatch, self.names.keys() - {"completion"}))
         columns = ["completion"] if "completion" in self._cells else others
         names = self._present(columns)
         has_text = any(isinstance(self._cells.get(name), str) for name in columns)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if not names:
+            self._origins["completion"] = self._spelled(columns[:1])
             return "" if columns else None
         # One column may be an excerpt of another, such as its code. Otherwise `output` may be what the code prints.
         texts = {name: str(self._cells[name]).strip() for name in names}
@@ -158,6 +187,7 @@ class Row:
         if other := next((name for name in names if texts[name] not in texts[longest]), None):
             what = f"both '{longest}' and '{other}' may be the answer"
             raise UnreadableRow(f"{what}; rename the right one to 'completion'")
+        self._origins["completion"] = self.names[longest]
         match answer := self._take(longest):
             case [str(only)]:
                 return only
@@ -167,25 +197,48 @@ class Row:
 
     def _question(self, answer: Any) -> Any:
         """The user's message. Beside an instruction, `prompt` and `text` are usually the whole row, formatted."""
-        names = self._present(_QUESTIONS)
+        names, details = self._present(_QUESTIONS), self._present(_DETAILS)
         if "prompt" in self.unread and "completion" in self._cells:
-            return self._take("prompt")
-        if not names and "prompt" in self.unread:
+            names, details = ["prompt"], []
+        elif not names and "prompt" in self.unread:
             names = ["prompt"]
         elif not names and answer is not None and not _is_answered_in(self._text, str(answer).strip()):
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
-        names += self._present(_DETAILS)
+        names += details
+        if len(names) > 1 and (other := next((name for name in names if not isinstance(self._cells[name], str)), None)):
+            raise UnreadableRow(f"'{other}' is no text; {NAME_COLUMNS}")
+        empty = [name for name in (*_QUESTIONS, "prompt", "text", *_DESCRIPTIONS) if name in self.names]
+        self._origins["prompt"] = self._spelled(names or empty[:1])
         if len(names) == 1:
             return self._take(names[0])
-        if other := next((name for name in names if not isinstance(self._cells[name], str)), None):
-            raise UnreadableRow(f"'{other}' is no text; {NAME_COLUMNS}")
         return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._cells.get("prompt")
+
+    def _history(self) -> list[Any]:
+        """The messages in Alpaca's pairs of a question and its answer."""
+        history, turns = parse_if_json(self._take("history")) or [], []
+        for number, pair in enumerate(history if isinstance(history, list) else [history]):
+            if not isinstance(pair, list) or len(pair) != 2:
+                raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
+            turns += self._turns("user", pair[0], f"history[{number}][0]")
+            turns += self._turns("assistant", pair[1], f"history[{number}][1]")
+        return turns
+
+    def _turns(self, role: str, value: Any, place: str) -> list[Any]:
+        """The messages at a place in the row. Anything but a list is one message with this `role`."""
+        if isinstance(value, list):
+            self._turn_origins += [(f"{place}[{number}]", turn) for number, turn in enumerate(value)]
+            return value
+        self._turn_origins.append((place, None))
+        return [{"role": role, "content": value}]
 
     def _conversation(self, turns: list[Any]) -> JSONObject:
         messages = list(map(_message, turns))
+        del self._turn_origins[: -len(messages)]  # the prompt, if the completion repeats it
         has_system = any(message.get("role") == "system" for message in as_objects(messages))
-        system = None if has_system else next(map(self._take, self._present(_SYSTEM_PROMPTS)), None)
-        return {"system": system, "messages": messages, "tools": self._take("tools")}
+        if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
+            self._turn_origins.insert(0, (self.names[names[0]], None))
+            messages.insert(0, {"role": "system", "content": self._take(names[0])})
+        return {"messages": messages, "tools": self._take("tools")}
 
 
 def has_answers(column: str) -> bool:
@@ -270,10 +323,6 @@ def _as_flag(value: object) -> bool | None:
     """The truth of a boolean or a number, which may be a text, as in CSV; ``None`` for any other value."""
     parsed = parse_if_json(value.lower()) if isinstance(value, str) else value
     return bool(parsed) if isinstance(parsed, int | float) else None
-
-
-def _turns(role: str, value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [{"role": role, "content": value}]
 
 
 def _message(turn: Any) -> Any:

@@ -249,7 +249,7 @@ def test_the_usual_layouts(file: Callable[..., str], row: Any, learned: list[tup
 
 
 def test_an_empty_answer_is_not_replaced_by_the_query(file: Callable[..., str]) -> None:
-    with pytest.raises(SampleFileError, match="'completion' is empty"):
+    with pytest.raises(SampleFileError, match="'answer' is empty"):
         read(file({"question": "q", "query": "SELECT a FROM b", "answer": ""}))
 
 
@@ -313,8 +313,10 @@ def test_an_answer_column_may_hold_the_whole_conversation(file: Callable[..., st
 
 
 def test_an_empty_named_column_is_called_by_its_name(file: Callable[..., str]) -> None:
-    with pytest.raises(SampleFileError, match="1: 'say' is missing; fill it, or leave the row out"):
+    with pytest.raises(SampleFileError, match="1: 'say' is empty; fill it, or leave the row out"):
         read_named(file({"id": 1, "ask": "q", "say": ""}), "ask", "say")
+    with pytest.raises(SampleFileError, match="2: 'say' is empty"):
+        read_named(file({"ask": "q", "say": "a"}, {"ask": "r"}), "ask", "say")
 
 
 def test_a_named_column_of_an_instance_may_be_empty(file: Callable[..., str]) -> None:
@@ -326,14 +328,14 @@ def test_a_named_column_of_an_instance_may_be_empty(file: Callable[..., str]) ->
     "lines", [("text,code", "q,"), ("instruction,output,text", "q,,q:"), ({"text": "q", "Code": None},)]
 )
 def test_a_question_without_its_answer_is_not_learned_as_a_text(file: Callable[..., str], lines: Any) -> None:
-    with pytest.raises(SampleFileError, match="'completion' is empty"):
+    with pytest.raises(SampleFileError, match=r"'(code|output|Code)' is empty"):
         read(file(*lines))
 
 
 def test_a_null_answer_in_parquet_is_empty(tmp_path: Path) -> None:
     rows = [{"text": "q", "code": "a"}, {"text": "q", "code": None}]
     parquet.write_table(pyarrow.Table.from_pylist(rows), tmp_path / "a.parquet")
-    with pytest.raises(SampleFileError, match="'completion' is empty"):
+    with pytest.raises(SampleFileError, match="'code' is empty"):
         read(str(tmp_path / "a.parquet"))
 
 
@@ -423,7 +425,7 @@ def test_what_is_not_learned_is_named(file: Callable[..., str]) -> None:
     data = read_data(file(*bad, {**PAIR, "completion": ""}, *rows), BASE, LONG, threading.Event())
     assert shown(data.examples) == [("q", "a|")] * 19
     assert data.notes == [
-        "note: 1 row left out, such as a.jsonl:3: 'completion' is empty; give 'prompt' and 'completion', or 'messages'",
+        "note: 1 row left out, such as a.jsonl:3: 'completion' is empty; fill it, or leave the row out",
         "note: 2 rows marked as bad, and left out",
         "note: these columns are not read: 'Source', 'system'; to use them, give --prompt-columns and --answer-columns",
     ]
@@ -454,8 +456,19 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": "", "completion": TURNS[2:3]}, "'prompt' is empty"),
         ({"text": "|"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
-        ({"instruction": "q", "output": "", "text": "q:"}, "'completion' is empty"),
-        ({"id": 1, "text": "q", "code": ""}, "'completion' is empty; give 'prompt' and 'completion'"),
+        ({"instruction": "q", "output": "", "text": "q:"}, "'output' is empty"),
+        ({"id": 1, "text": "q", "code": ""}, "'code' is empty; fill it, or leave the row out"),
+        ({"Instruction": "", "output": "a"}, "'Instruction' is empty"),
+        ({"question": "q", "Response": "\0"}, "'Response' holds a NUL character"),
+        ({"question": "q", "output": "|", "system": "s"}, "'output' is empty, and is an answer"),
+        ({"question": "q", "output": "a", "system_prompt": 1}, "'system_prompt' must be a string"),
+        ({"question": "q", "output": "a", "system": "s", "history": [["r", ""]]}, "'history[0][1]' is empty"),
+        ({"prompt": TURNS[:2], "completion": [TURNS[2] | {"content": ""}]}, "'completion[0].content' is empty"),
+        ({"prompt": "q", "output": [*TURNS[:2], TURNS[2] | {"content": ""}]}, "'output[2].content' is empty"),
+        ({"conversations": [MESSAGE, {"from": "gpt", "value": ""}]}, "'conversations[1].value' is empty"),
+        ({"conversations": [MESSAGE, {"from": "bot", "value": "a"}]}, "'conversations[1].from' must be 'system',"),
+        ({"Conversation": calling(), "system": "s"}, "'Conversation[1]' has tool calls, and 'tools' is missing"),
+        ({"text": chatml(*TURNS[:3]) + "<|im_start|>assistant\n"}, "'text[3].content' is empty"),
         ({"question": "q", "code": "print(1 + 1)", "output": "2"}, "both 'code' and 'output' may be the answer"),
         ({"prompt": "<s>[INST] q [/INST]", "completion": "a"}, "a prompt is written in a chat template already"),
         ({"messages": [{"role": "user", "content": [{"type": "image"}]}]}, "a message has a part that is no text"),
@@ -527,8 +540,10 @@ def test_an_answer_may_be_as_long_as_the_model(file: Callable[..., str]) -> None
 
 
 def test_messages_for_a_base_model(file: Callable[..., str]) -> None:
-    with pytest.raises(SampleFileError, match=r"^a.jsonl:1: 'messages' need a chat model and --prompt-style chat"):
+    with pytest.raises(SampleFileError, match=r"^a.jsonl:1: 'messages' has .* a chat model and --prompt-style chat"):
         read(file({"messages": TURNS}), BASE)
+    with pytest.raises(SampleFileError, match=r"'prompt' has a conversation, .*; otherwise give texts"):
+        read(file({"prompt": TURNS[:2], "completion": TURNS[2:3]}), BASE)
 
 
 @pytest.mark.parametrize("lines", [(), ("", " "), ("[]",)])
@@ -650,7 +665,7 @@ def test_a_base_model(file: Callable[..., str], base_directory: Path) -> None:
     (found,) = read(file({"prompt": "def f():\n", "completion": "    return 1\n"}), words)
     assert words._tokenizer.decode(found.prompt) == "def f():\n"
     assert words._tokenizer.decode(found.answer) == "    return 1\n<|im_end|>"
-    with pytest.raises(SampleFileError, match="'messages' need a chat model"):
+    with pytest.raises(SampleFileError, match="'messages' has a conversation, which needs a chat model"):
         read(file({"messages": TURNS}), words)
 
 
@@ -745,6 +760,8 @@ def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pyt
 def test_a_prompt_in_the_models_own_template_starts_as_the_template_does(
     file: Callable[..., str], bos: str, start: str
 ) -> None:
+    rendered = []
+
     class WithTemplate(Letters):
         has_template = True
 
@@ -752,6 +769,7 @@ def test_a_prompt_in_the_models_own_template_starts_as_the_template_does(
             return self.encode_answer(bos + text)
 
         def render_messages(self, messages: list[dict[str, str]], _tools: object, _whose: str) -> str:
+            rendered.append(messages)
             return f"{start}[{messages[0]['content']}]>"
 
         def encode_messages(self, messages: list[dict[str, str]], whose: str) -> list[int]:
@@ -760,6 +778,7 @@ def test_a_prompt_in_the_models_own_template_starts_as_the_template_does(
     rows = file({**PAIR, "prompt": "[q]>"}, {**PAIR, "prompt": f"{start}[q]>"})
     words = cast(PromptTokenizer, WithTemplate(PromptStyle.CHAT))
     assert shown(read(rows, words)) == [(f"{start}[q]>", "a|")] * 2
+    assert len(rendered) == 2  # a test question as text and as tokens, however many rows there are
 
 
 def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) -> None:
