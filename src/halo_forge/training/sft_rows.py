@@ -173,7 +173,8 @@ class Row:
 
     def _answer(self) -> Any:
         others = sorted(filter(_ANSWER.fullmatch, self.names.keys() - {"completion"}))
-        columns = ["completion"] if "completion" in self._cells else others
+        has_other_layout = "prompt" in self.names and self._cells.keys().isdisjoint(("prompt", "completion"))
+        columns = ["completion"] if "completion" in self.names and not has_other_layout else others
         names = self._present(columns)
         has_text = any(isinstance(self._cells.get(name), str) for name in columns)
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
@@ -198,8 +199,8 @@ class Row:
     def _question(self, answer: Any) -> Any:
         """The user's message. Beside an instruction, `prompt` and `text` are usually the whole row, formatted."""
         names, details = self._present(_QUESTIONS), self._present(_DETAILS)
-        if "prompt" in self.unread and "completion" in self._cells:
-            names, details = ["prompt"], []
+        if "prompt" in self.names and "completion" in self._cells and ("prompt" in self.unread or not names):
+            names, details = self._present(["prompt"]), []
         elif not names and "prompt" in self.unread:
             names = ["prompt"]
         elif not names and answer is not None and not _is_answered_in(self._text, str(answer).strip()):

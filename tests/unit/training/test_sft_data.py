@@ -332,6 +332,13 @@ def test_a_question_without_its_answer_is_not_learned_as_a_text(file: Callable[.
         read(file(*lines))
 
 
+def test_an_empty_completion_is_not_replaced_by_another_column(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="row 3: 'completion' is empty"):
+        read(file("question,completion,output", "q,print(2),2", "r,,3"))
+    two_layouts = file("prompt,completion,instruction,output", "q,a,,", ",,r,b")
+    assert shown(read(two_layouts)) == [("[u:q]", "a|"), ("[u:r]", "b|")]
+
+
 def test_a_null_answer_in_parquet_is_empty(tmp_path: Path) -> None:
     rows = [{"text": "q", "code": "a"}, {"text": "q", "code": None}]
     parquet.write_table(pyarrow.Table.from_pylist(rows), tmp_path / "a.parquet")
@@ -446,7 +453,8 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
     [
         ({"completion": "a"}, "'prompt' is missing; give 'prompt' and 'completion', or 'messages'"),
         ({"prompt": "q"}, "'completion' is missing"),
-        ({"prompt": "q", "completion": None}, "'completion' is missing"),
+        ({"prompt": "q", "completion": None}, "'completion' is empty"),
+        ({"prompt": "", "context": "c", "completion": "a"}, "'prompt' is empty"),
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "the answer is no text; give --prompt-columns"),
