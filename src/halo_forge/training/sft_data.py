@@ -65,7 +65,7 @@ from halo_forge.training.sft_rows import (
 )
 from halo_forge.types import JSONObject, PromptStyle
 
-_REFERENCE_KEYS = ("solution", "code", "canonical_solution", "reference_solution")  # in a problem file
+_REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
     r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n)?"
@@ -177,17 +177,19 @@ def as_problem_set(name: str) -> ProblemSet | None:
     source = Source(name, SampleFileError, COLUMNS | TEST_COLUMNS)
     with open_file(name, source) as stream:
         first = next(read_records(stream, source), None)
-    if first is None or {"completion", "messages"} & set(map(str.lower, first.data)) or not has_tests(first.data):
+    if first is None or not has_tests(first.data):
         return None
-    without_answers = {
-        key: value for key, value in first.data.items() if key in _REFERENCE_KEYS or not has_answers(key)
-    }
-    if len(without_answers) == len(first.data):
+    columns = {*first.columns, *first.data}  # the first row of a table may have empty cells
+    if {"completion", "messages"} & set(map(str.lower, columns)):
+        return None
+    answers = set(filter(has_answers, columns)) - _REFERENCE_KEYS
+    if not answers:
         return load_problems(name)
     try:
         problems = load_problems(name)
     except ProblemFileError:
         return None  # answers that come with some tests
+    without_answers = {key: value for key, value in first.data.items() if key not in answers}
     if has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
         return None  # the same, with tests that happen to be valid
     return problems

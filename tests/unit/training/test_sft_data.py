@@ -732,6 +732,12 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
 
+@pytest.mark.parametrize("column", ["completion", "response"])
+def test_a_table_of_answers_with_tests_may_start_with_an_empty_answer(file: Callable[..., str], column: str) -> None:
+    rows = "Write f.,,assert f() == 1", "Write g.,def g(): return 1,assert g() == 1"
+    assert as_problem_set(file(f"prompt,{column},tests", *rows)) is None
+
+
 def test_a_directory_may_be_a_problem_set(file: Callable[..., str]) -> None:
     Path("set").mkdir()
     rows = file({"id": "a", "prompt": "Write f.", "solution": "def f(): return 1", "tests": "assert f() == 1"})
