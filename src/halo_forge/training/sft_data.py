@@ -242,7 +242,7 @@ class _Reader:
             else:  # the row is marked, or each of its answers is
                 bad_rows += 1
 
-        if absent:
+        if absent and self.where:  # a file without rows gets the error below
             raise self.source.invalid(f"no row has the column {quote(min(absent))}; correct its name")
         if len(unusable) > _MAX_UNUSABLE_SHARE * (good_rows + len(unusable)):
             raise unusable[0]
@@ -308,10 +308,10 @@ class _Reader:
         """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation({"messages": messages})
-        first, *rest = self._raw_tokens(text)
-        answer = with_end(self.tokenizer, rest) if without_end(self.tokenizer, text) == text else tuple(rest)
-        if not answer:
+        if is_blank(body := without_end(self.tokenizer, text)):
             raise _UnusableRow("'text' has only an end token; leave the row out")
+        first, *rest = self._raw_tokens(text)
+        answer = with_end(self.tokenizer, rest) if body == text else tuple(rest)
         return Encoded([Example((first,), answer)], fingerprints=[_raw_fingerprint(text)])
 
     def _raw_tokens(self, text: str) -> list[int]:

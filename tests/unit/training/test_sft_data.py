@@ -403,6 +403,8 @@ def test_an_empty_text_is_not_taken_for_a_pair(file: Callable[..., str], empty: 
 def test_a_mistyped_column_is_refused(file: Callable[..., str]) -> None:
     with pytest.raises(SampleFileError, match="no row has the column 'qestion'"):
         read_named(file({"schema": "s", "question": "q", "sql": "a"}), "schema qestion", "sql")
+    with pytest.raises(SampleFileError, match="there is no answer in it"):
+        read_named(file("question,sql"), "question", "sql")
 
 
 def test_answers_with_a_column_of_tests_are_no_broken_problem_set(file: Callable[..., str]) -> None:
@@ -463,6 +465,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": " ", "output": "a", "system": "s"}, "'prompt' is empty"),
         ({"prompt": "", "completion": TURNS[2:3]}, "'prompt' is empty"),
         ({"text": "|"}, "'text' has only an end token"),
+        ({"text": "|\n"}, "'text' has only an end token"),
         ({"text": " "}, "'text' is empty"),
         ({"instruction": "q", "output": "", "text": "q:"}, "'output' is empty"),
         ({"id": 1, "text": "q", "code": ""}, "'code' is empty; fill it, or leave the row out"),
