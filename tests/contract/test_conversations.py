@@ -348,3 +348,14 @@ def test_a_quoted_tag_does_not_end_the_thinking(
 ) -> None:
     encoded = read([{"prompt": "q", "completion": answer}], student("qwen3_5_think"), tmp_path)
     assert learned(encoded, words) == [f"{added}{answer}<|im_end|>"]
+
+
+@pytest.mark.parametrize("template", ["qwen2_5", "qwen3"])
+def test_the_last_answer_ends_with_the_templates_token_and_not_with_that_of_the_data(
+    student: Student, tmp_path: Path, template: str
+) -> None:
+    def examples(end: str) -> object:
+        turns = [{"role": "user", "content": "q"}, {"role": "assistant", "content": f"a{end}"}]
+        return read([{"messages": turns}, {"messages": turns * 2}], student(template), tmp_path).examples
+
+    assert examples("<|eot_id|>") == examples("")

@@ -338,9 +338,9 @@ class _Reader:
                 raise UnreadableRow(f"{what}; add the definitions that the model is to get in its prompt")
 
         messages = [message.for_template() for message in data.messages]
-        for earlier in messages[:-1]:
-            if earlier["role"] == "assistant":  # the template adds its end token
-                earlier["content"] = without_end(self.tokenizer, earlier["content"])
+        for turn in messages:
+            if turn["role"] == "assistant":  # the template adds its end token
+                turn["content"] = without_end(self.tokenizer, turn["content"])
         answers = _answer_positions(self.tokenizer, data.messages)
         encoded = encode_conversation(self.tokenizer, Conversation(messages, data.tools or (), answers, self.where))
         if all(map(is_blank, questions)):  # then the system prompt has the task
