@@ -231,6 +231,9 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
     with pytest.raises(StoreError, match=r'data: "/.* there, "org/data" now'):
         _refuse_other_settings(place, asked("org/data"))
 
+    place.record.write_text(json.dumps(record | {"asked": asked("folder")}))
+    _refuse_other_settings(place, asked("./folder/"))
+
 
 def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Path) -> None:
     place, base = SftPaths(tmp_path), tmp_path / "base"
