@@ -131,6 +131,13 @@ def test_one_process_at_a_time_trains_in_a_folder(tmp_path: Path) -> None:
         done_marker.lock_directory(tmp_path / "sft")
 
 
+def test_a_second_training_in_a_folder_is_refused_before_it_loads_a_model(tmp_path: Path) -> None:
+    done_marker.lock_directory(tmp_path)
+    unused: Any = object()
+    with pytest.raises(StoreError, match="another process is writing"):
+        sft._train(SftSpec(**PLAIN, output=tmp_path), unused, Path("m"), unused, ignore, threading.Event())
+
+
 def check(root: Path, *reads: Path) -> None:
     declare(reads=reads, writes=training_outputs(SftPaths(root), exports=True))
 
