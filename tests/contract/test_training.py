@@ -24,7 +24,7 @@ from halo_forge.models.messages import Request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
-from halo_forge.training import done_marker
+from halo_forge.training import child, done_marker
 from halo_forge.training.checkpoints import Checkpoints
 from halo_forge.training.conversations import plain_example
 from halo_forge.training.enums import Layers
@@ -787,11 +787,23 @@ def test_main_memory_that_runs_out_is_named(by_process: Train) -> None:
 
 def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RANK", "1")  # as a cluster sets it, for a machine
+    sent, listen = [], child.listen
+
+    def overhear(arguments: list[str], cancel: threading.Event, on_line: Callable[[str], None], log: int) -> int:
+        def keep(line: str) -> None:
+            sent.append(json.loads(line))
+            on_line(line)
+
+        return listen(arguments, cancel, keep, log)
+
+    monkeypatch.setattr(child, "listen", overhear)
     place, watcher = by_process(SETTINGS, EXAMPLES)
+
+    steps = read_figures(place.figures).steps
+    exact = [[step.number, 30, step.loss, step.grad_norm] for step in steps]
+    assert [message["step"] for message in sent if "step" in message] == exact
     assert [(count.done, count.total) for count in watcher.steps] == [(number, 30) for number in range(1, 31)]
-    details = [
-        f"loss {step.loss:.3f}, gradient norm {step.grad_norm:.2f}" for step in read_figures(place.figures).steps
-    ]
+    details = [f"loss {step.loss:.3f}, gradient norm {step.grad_norm:.2f}" for step in steps]
     assert [count.detail for count in watcher.steps] == details
     assert "so they get 10 epochs" in watcher.stages.pop(1)
     assert watcher.stages == ["starting the trainer", "training", "comparing with the base", "merging", "ended"]
