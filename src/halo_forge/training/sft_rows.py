@@ -198,14 +198,15 @@ class Row:
 
     def _question(self, answer: Any) -> Any:
         """The user's message. Beside an instruction, `prompt` and `text` are usually the whole row, formatted."""
-        names, details = self._present(_QUESTIONS), self._present(_DETAILS)
+        names = self._present(_QUESTIONS)
         if "prompt" in self.names and "completion" in self._cells and ("prompt" in self.unread or not names):
-            names, details = self._present(["prompt"]), []
-        elif not names and "prompt" in self.unread:
+            self._origins["prompt"] = self.names["prompt"]
+            return self._take("prompt") or ""
+        if not names and "prompt" in self.unread:
             names = ["prompt"]
         elif not names and answer is not None and not _is_answered_in(self._text, str(answer).strip()):
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
-        names += details
+        names += self._present(_DETAILS)
         if len(names) > 1 and (other := next((name for name in names if not isinstance(self._cells[name], str)), None)):
             raise UnreadableRow(f"'{other}' is no text; {NAME_COLUMNS}")
         empty = [name for name in (*_QUESTIONS, "prompt", "text", *_DESCRIPTIONS) if name in self.names]

@@ -456,6 +456,8 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"completion": "a"}, "'prompt' is missing; give 'prompt' and 'completion', or 'messages'"),
         ({"prompt": "q"}, "'completion' is missing"),
         ({"prompt": "q", "completion": None}, "'completion' is empty"),
+        ({"prompt": None, "text": "t", "completion": "a"}, "'prompt' is empty"),
+        ({"prompt": [], "completion": "a"}, "'prompt' is empty"),
         ({"prompt": "", "context": "c", "completion": "a"}, "'prompt' is empty"),
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
