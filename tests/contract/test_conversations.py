@@ -229,7 +229,7 @@ def test_any_tools_are_learned(student: Student, words: Any, tmp_path: Path) -> 
     encoded = read([row_with_other_tools()], student("qwen2_5"), tmp_path)
     assert learned(encoded, words) == [
         '<tool_call>\n{"name": "read", "arguments": {"path": "a.py", "lines": [1, 9]}}\n</tool_call>\n'
-        '<tool_call>\n{"name": "todo", "arguments": {}}\n</tool_call><|im_end|>\nDone.<|im_end|>'
+        '<tool_call>\n{"name": "todo", "arguments": {}}\n</tool_call><|im_end|>\nDone.<|im_end|>\n'
     ]
     prompt = words.decode(encoded.examples[0].prompt)
     assert all(text in prompt for text in ("ABOUT read", "ABOUT todo", "WRONG"))
