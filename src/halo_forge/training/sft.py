@@ -124,6 +124,9 @@ def _train(
         raise UserError(f"--data {spec.data} is the output of a run; write training data with halo-forge data export")
 
     paths = SftPaths(Path(spec.output))
+    if files.is_locked(paths.root / "run.lock"):  # the trial could take the memory that the other training needs
+        raise StoreError(f"another process is writing {paths.root}; wait for it or choose another --output")
+
     style = PromptStyle(spec.prompt_style)
     columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None
     if columns is not None or (problems := as_problem_set(str(spec.data))) is None:
@@ -237,6 +240,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
 
 def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:
     """The identity without what may differ from `other` for the same model, such as how its paths were typed."""
-    data = {"data": None} if identity.get("data_sha256") and other.get("data_sha256") else {}
+    have_hashes = identity.get("data_sha256") and other.get("data_sha256")
+    data = {"data": None if have_hashes else os.path.normpath(identity.get("data", ""))}
     model = {"model": None, "base": os.path.realpath(identity["base"])}  # a relative path starts at the current folder
     return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

@@ -131,6 +131,13 @@ def test_one_process_at_a_time_trains_in_a_folder(tmp_path: Path) -> None:
         done_marker.lock_directory(tmp_path / "sft")
 
 
+def test_a_second_training_in_a_folder_is_refused_before_it_loads_a_model(tmp_path: Path) -> None:
+    done_marker.lock_directory(tmp_path)
+    unused: Any = object()
+    with pytest.raises(StoreError, match="another process is writing"):
+        sft._train(SftSpec(**PLAIN, output=tmp_path), unused, Path("m"), unused, ignore, threading.Event())
+
+
 def check(root: Path, *reads: Path) -> None:
     declare(reads=reads, writes=training_outputs(SftPaths(root), exports=True))
 
@@ -230,6 +237,9 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
         _refuse_other_settings(place, asked(epochs=3))
     with pytest.raises(StoreError, match=r'data: "/.* there, "org/data" now'):
         _refuse_other_settings(place, asked("org/data"))
+
+    place.record.write_text(json.dumps(record | {"asked": asked("folder")}))
+    _refuse_other_settings(place, asked("./folder/"))
 
 
 def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Path) -> None:
