@@ -66,10 +66,14 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblem
     """Recognise each problem by the stored hash of its prompt."""
     hashes, prompts = stored_hashes(stored)["hashes"], stored_hashes(stored)["prompts"]
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items() if old_id in prompts}
+    # Sampling settings were overlooked only in a spreadsheet's columns, and only up to format 2.
+    is_spreadsheet = problems.source.lower().removesuffix(".gz").endswith((".csv", ".tsv", ".xlsx"))
+    overlooked_sampling = is_spreadsheet and stored["format"] == 2
+
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)
-        variants = _earlier_variants(replace(problem, id=old_id), stored["format"])
+        variants = _earlier_variants(replace(problem, id=old_id), overlooked_sampling=overlooked_sampling)
         if old_id in prompts and prompts[old_id] in map(prompt_hash, variants):
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
@@ -82,8 +86,8 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblem
     return EarlierProblems(migrated_hashes, renamed, are_corrected)
 
 
-def _earlier_variants(problem: Problem, stored_format: int) -> Iterator[Problem]:
-    """Yield the problem, and each variant that a version with `stored_format` may have read from the same record.
+def _earlier_variants(problem: Problem, *, overlooked_sampling: bool) -> Iterator[Problem]:
+    """Yield the problem, and each variant that an earlier version may have read from the same record.
 
     Only the fields that `prompt_hash` covers matter, so a variant needs no tests.
     """
@@ -95,8 +99,8 @@ def _earlier_variants(problem: Problem, stored_format: int) -> Iterator[Problem]
         yield replace(problem, prompt=prompt)
         for language in (problem.language, Language.CPP):  # the default, if they overlooked a column `Language`
             bare = Problem(problem.id, prompt, language)  # if they overlooked the record's other columns
-            # Sampling settings have been read in the same way since format 3, so new ones are the user's change.
-            yield bare if stored_format == 2 else replace(bare, stop=problem.stop, sampling=problem.sampling)
+            # Unless that version could overlook sampling settings, new ones are the user's change.
+            yield bare if overlooked_sampling else replace(bare, stop=problem.stop, sampling=problem.sampling)
 
 
 def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:

@@ -31,8 +31,8 @@ MODEL = {"name": "m", "engine": "llamacpp", "engine_version": "1", "sha256": "ab
 FILES = RunFiles.of(Path("r.json"))
 
 
-def problem_set(*problems: Problem, **fields: Any) -> ProblemSet:
-    return ProblemSet("p", "p.jsonl", problems, **fields)
+def problem_set(*problems: Problem, source: str = "p.jsonl", **fields: Any) -> ProblemSet:
+    return ProblemSet("p", source, problems, **fields)
 
 
 def identity_of(problems: ProblemSet, **changes: Any) -> JSONObject:
@@ -135,15 +135,18 @@ def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, i
     former = former if former.tests is None else replace(former, stop=("x",))
     stored = identity_of(problem_set(former)) | {"format": 2}
     prompts = {"a": prompt_hash(current if is_recognised else former)}
-    assert earlier_problems(FILES, stored, problem_set(current), spec()) == EarlierProblems(
+    assert earlier_problems(FILES, stored, problem_set(current, source="p.csv"), spec()) == EarlierProblems(
         {"hashes": {"a": former.hash}, "prompts": prompts}, {}, are_corrected=is_recognised
     )
 
 
+@pytest.mark.parametrize(("stored_format", "source"), [(2, "p.jsonl"), (5, "p.jsonl"), (5, "p.csv")])
 @pytest.mark.parametrize("change", [{"stop": ("x",)}, {"sampling": SamplingOverrides(temperature=0.1)}])
-def test_new_sampling_settings_of_a_problem_are_no_misreading(change: dict[str, Any]) -> None:
-    store_run(identity_of(problem_set(A)) | {"format": 5})
-    assert refusal(resumed, problem_set(replace(A, **change))) == other_run(
+def test_new_sampling_settings_of_a_problem_are_no_misreading(
+    change: dict[str, Any], stored_format: int, source: str
+) -> None:
+    store_run(identity_of(problem_set(A)) | {"format": stored_format})
+    assert refusal(resumed, problem_set(replace(A, **change), source=source)) == other_run(
         "prompt or sampling of 1 problem, such as 'a'"
     )
 
