@@ -134,8 +134,9 @@ class FromFile:
         try:
             for sample in islice(read_samples(self._path, self._problems, store.judged_keys), remaining):
                 yield GeneratedSample(sample, Times())
-        except SampleFileError as error:  # the file had no error when it was counted
-            raise self._counted_samples.changed() from error
+        except SampleFileError:
+            self._counted_samples.has_grown()  # raises a better error if a change of the file is the cause
+            raise
 
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""

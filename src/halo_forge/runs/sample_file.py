@@ -80,12 +80,9 @@ class CountedSamples:
         if now == before:
             return False
         if isinstance(before, str) or not isinstance(now, _FileStat) or _hash(self.path, before.size) != self.sha256:
-            raise self.changed()
+            advice = "score it again, with --fresh"
+            raise SampleFileError(f"{self.path} was changed or removed while it was judged; {advice}")
         return now.size > before.size
-
-    def changed(self) -> SampleFileError:
-        """The error for samples that changed while they were judged."""
-        return SampleFileError(f"{self.path} was changed or removed while it was judged; score it again, with --fresh")
 
 
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:

@@ -303,3 +303,10 @@ def test_corrected_problems_set_an_earlier_scored_run_aside_but_not_that_of_a_mo
     assert plan(samples_file="s.jsonl").runs[0].judged == 0
     write_lines("s.jsonl", SAMPLES[1:])
     assert plan(samples_file="s.jsonl").runs[0].samples == run(samples_file="s.jsonl")[0].samples.total == 2
+
+
+def test_a_problem_that_the_set_has_lost_is_no_change_of_the_samples() -> None:
+    write_lines("s.jsonl", [SAMPLES[0], {"task_id": "a", "solution": "", "finish_reason": "error"}])
+    run(samples_file="s.jsonl", limit=1)
+    write_problems("a")
+    assert refusal(run, samples_file="s.jsonl").startswith("s.jsonl:1: p has no problem 'b'")
