@@ -546,6 +546,7 @@ class FromModel:
         keep their priority, because the model waits for them.
         """
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
+        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic})
         if (warning := self._weights_warning) is not None:  # it stays true if the server gets its old weights back
             identity.add_to_model(store, {identity.WEIGHTS_WARNING: warning})
 

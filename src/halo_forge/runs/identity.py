@@ -31,8 +31,8 @@ _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 _VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 OMITTED = "omitted_settings"  # the key for the sampling settings that a server refused
 WEIGHTS_WARNING = "weights_warning"  # the key for the warning that a server's model may have changed
-DEVICES, LOAD_TIME = "devices", "load_time"
-ACCUMULATED_KEYS = ("engine_version", OMITTED, DEVICES)  # keys of the model's description that sessions add to
+DEVICES, LOAD_TIME, DETERMINISTIC = "devices", "load_time", "deterministic"
+ACCUMULATED_KEYS = ("engine_version", OMITTED, DEVICES, DETERMINISTIC)  # the model's keys that cover all sessions
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
 _MAX_PACKAGES_SHOWN = 3
 Hashes = dict[str, dict[str, str]]  # see `problem_hashes`
@@ -80,7 +80,7 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
 
 
 def combined_model(*models: JSONObject) -> JSONObject:
-    """The first description of a model, with the devices, refused settings, load times and warning of all."""
+    """The first description of a model, with the devices, refused settings, times, warning and determinism of all."""
     combined = dict(models[0])
     for key in (OMITTED, DEVICES):
         if values := [value for model in models for value in model.get(key, ())]:
@@ -89,6 +89,8 @@ def combined_model(*models: JSONObject) -> JSONObject:
         combined[LOAD_TIME] = seconds
     if warnings := [model[WEIGHTS_WARNING] for model in models if WEIGHTS_WARNING in model]:
         combined[WEIGHTS_WARNING] = warnings[-1]
+    if any(model.get(DETERMINISTIC) is False for model in models):
+        combined[DETERMINISTIC] = False
     return combined
 
 

@@ -431,3 +431,14 @@ def test_the_early_warning_advises_no_budget_for_completion_prompts() -> None:
     write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
     (warning,) = run(samples=4, prompt_style="completion")[1].alarms
     assert warning.endswith("add --max-tokens 8192 --fresh (if a problem has its own max_tokens, raise that)")
+
+
+def test_a_run_is_deterministic_only_if_all_its_samples_are(engine: FakeEngine) -> None:
+    def is_deterministic(engine_is: bool, samples: int) -> bool:
+        engine.info = replace(engine.info, deterministic=engine_is)
+        return bool(run(samples=samples)[0].setting("model", "deterministic"))
+
+    assert is_deterministic(True, samples=1)
+    assert is_deterministic(False, samples=1)  # nothing is generated
+    assert not is_deterministic(False, samples=2)
+    assert not is_deterministic(True, samples=3)
