@@ -495,7 +495,8 @@ class FromModel:
             with waiting(self._listener, f"loading {self._name} with engine {self._engine.info.engine}"):
                 placement = self._engine.load_model(self._cancel)
         except EngineUnfit as unfit:
-            if self._request is None or store.judged_keys or store.waiting_keys:  # a run with samples can't switch
+            has_texts = store.judged_keys or store.waiting_keys or store.files.steps.exists()
+            if self._request is None or has_texts:  # the texts of two engines must not be mixed
                 raise
             why = f"{self._engine.info.engine} did not start"
             self._change_engine(with_fallback(self._request, unfit), why)

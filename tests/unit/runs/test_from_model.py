@@ -122,6 +122,10 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
     engine.load_error = EngineUnfit("no such layer")
     assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # its samples are from the first engine
 
+    Path("r.samples.jsonl").unlink()
+    write_lines("r.steps.jsonl", [{"problem_id": "a", "problem_hash": "x", "step": {}}])
+    assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # and so are the steps of its episodes
+
 
 def test_an_unfit_engine_is_not_tried_again_for_the_template_of_fill_in_the_middle(
     monkeypatch: pytest.MonkeyPatch,
