@@ -34,7 +34,7 @@ from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, ignore
 
 PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
-_STOPPED_IN_LATER_TRY = f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"
+_STOPPED_IN_LATER_TRY = "stopped: all first tries and the later ones so far are kept"
 _BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
 _Source = FromModel | FromFile
@@ -80,8 +80,9 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store, enabled=spec.hardware_metrics and has_unjudged)
+            advice = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
             failure = None
-            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {HOW_TO_RESUME}"):
+            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {advice}"):
                 if quotas is not None and isinstance(source, FromModel):
                     _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
                     covers_whole_run = _is_whole_run(store, source.scope, ignore)
@@ -89,7 +90,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                     with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
                         failure = judge_all(judging, store, counts, work, listener, cancel)
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
-                with _noting_a_stop(listener, lambda: _STOPPED_IN_LATER_TRY):
+                with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {advice}"):
                     failure = source.try_again(store, judging)
             if judging.sandbox.was_busy:
                 listener(Note(_BUSY_MACHINE))
@@ -112,8 +113,8 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 load_s=load_time(store.identity) if covers_whole_run else None,
             )
             result = add_tries(result, judging.problems, store, spec.prices)
-            model_names = source.model_names if isinstance(source, FromFile) else None
-            result = deliver(result, judging.problems, store, listener, failure=failure, model_names=model_names)
+            names = source.model_names if isinstance(source, FromFile) else None
+            result = deliver(result, problems, store, listener, failure=failure, advice=advice, model_names=names)
             if answered_ids is not None:
                 _note_missing_predictions(judging.problems, answered_ids, listener)
             publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)

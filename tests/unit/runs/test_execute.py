@@ -366,3 +366,17 @@ def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(
     result, events = run(hardware_metrics=True)
     assert events.counts() == [(2, 0, 0), (2, 2, 2)]
     assert result.hardware is not None
+
+
+def test_a_stopped_rejudging_says_how_to_keep_its_verdicts() -> None:
+    cancel, events = threading.Event(), Events()
+
+    def stop_at_the_start(event: Event) -> None:
+        events(event)
+        if isinstance(event, Progress):
+            cancel.set()
+
+    run()
+    refusal(execute, spec(rejudge=True, time_limit=1), stop_at_the_start, cancel, kind=Cancelled)
+    assert events.notes[-1].endswith(f"{RESUME}; leave out --rejudge too, to keep the new verdicts")
+    assert run(time_limit=1)[0].samples.total == 4
