@@ -167,14 +167,13 @@ def open_judging(
         if settings.unsafe:
             listener(Note("no sandbox: the programs will run with your own rights (--unsafe)", alarming=True))
         _check_commands(problems, settings.verifier)
-        languages = frozenset(problem.language for problem in problems.problems if problem.custom is None)
-        readable = {problem.language for problem in problems.problems if problem.fault is None}
-        if unknown := (languages & readable) - verifier.languages:  # an unreadable problem is marked as Python
+        judgeable = (p for p in problems.problems if p.fault is None)  # an unreadable problem is marked as Python
+        languages = frozenset(problem.language for problem in judgeable if problem.custom is None)
+        if unknown := languages - verifier.languages:
             raise UserError(
                 f"verifier '{settings.verifier}' cannot judge {', '.join(sorted(unknown))} "
                 f"(it knows {', '.join(sorted(verifier.languages))}); leave --verifier out to choose by language"
             )
-        languages &= verifier.languages
         tools = dict(verifier.prepare(languages))
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
@@ -217,8 +216,8 @@ def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
         raise UserError(
             f"problem '{with_command[0]}' is judged by its own 'command', not by {verifier_name}; leave --verifier out"
         )
-    if verifier_name == CUSTOM and len(with_command) < len(problems.problems):
-        without = next(problem.id for problem in problems.problems if problem.custom is None)
+    without = next((p.id for p in problems.problems if p.custom is None and p.fault is None), None)
+    if without is not None and verifier_name == CUSTOM:
         raise UserError(f"problem '{without}' has no 'command' for --verifier custom; add one, or leave --verifier out")
 
 

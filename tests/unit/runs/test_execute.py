@@ -380,3 +380,10 @@ def test_a_stopped_rejudging_says_how_to_keep_its_verdicts() -> None:
     refusal(execute, spec(rejudge=True, time_limit=1), stop_at_the_start, cancel, kind=Cancelled)
     assert events.notes[-1].endswith(f"{RESUME}; leave out --rejudge too, to keep the new verdicts")
     assert run(time_limit=1)[0].samples.total == 4
+
+
+def test_an_unreadable_problem_needs_neither_a_command_nor_python() -> None:
+    unreadable = {"id": "b", "question": "Add.", "input_output": {"inputs": ["1", "2"], "outputs": ["1"]}}
+    write_lines("p.jsonl", [{"id": "a", "question": "Say ok.", "language": "bash", "command": "true"}, unreadable])
+    assert run(verifier="custom")[0].unscored == 2
+    assert "python" not in run(fresh=True)[0].run["tools"]
