@@ -79,7 +79,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             if has_unjudged or spec.max_tries > 1:
                 run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
-            monitor = measure_hardware(store, enabled=spec.hardware_metrics and has_unjudged)
+            monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
             advice = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
             failure = None
             with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {advice}"):

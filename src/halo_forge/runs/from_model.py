@@ -547,9 +547,8 @@ class FromModel:
         keep their priority, because the model waits for them.
         """
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
-        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic})
-        if (warning := self._weights_warning) is not None:  # it stays true if the server gets its old weights back
-            identity.add_to_model(store, {identity.WEIGHTS_WARNING: warning})
+        warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
+        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning})
 
         generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None

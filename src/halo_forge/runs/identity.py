@@ -87,7 +87,7 @@ def combined_model(*models: JSONObject) -> JSONObject:
             combined[key] = [value for number, value in enumerate(values) if value not in values[:number]]
     if seconds := sum(model.get(LOAD_TIME, 0.0) for model in models):
         combined[LOAD_TIME] = seconds
-    if warnings := [model[WEIGHTS_WARNING] for model in models if WEIGHTS_WARNING in model]:
+    if warnings := [model[WEIGHTS_WARNING] for model in models if model.get(WEIGHTS_WARNING)]:
         combined[WEIGHTS_WARNING] = warnings[-1]
     if any(model.get(DETERMINISTIC) is False for model in models):
         combined[DETERMINISTIC] = False

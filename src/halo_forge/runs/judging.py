@@ -244,10 +244,8 @@ def adapt_to_verifier(problems: ProblemSet, verifier_name: str, listener: Listen
     return replace(problems, problems=tuple(without_tests))
 
 
-def measure_hardware(store: RunStore, *, enabled: bool) -> AbstractContextManager[None]:
+def measure_hardware(store: RunStore) -> AbstractContextManager[None]:
     """Measure the hardware in this session of a run until the context ends, and store that with the run."""
-    if not enabled:
-        return contextlib.nullcontext()
     return measure(find_devices, store.session, lambda session: store.write_hardware(encode_session(session)))
 
 

@@ -180,13 +180,10 @@ def missing_requests(problems: Iterable[Problem], samples: int, store: RunStore)
     for problem in problems:
         # Check `waiting_keys` first: another thread may move a sample from there to `judged_keys` between the checks.
         keys = ((problem.id, index) for index in range(samples))
-        missing = (key not in store.waiting_keys and key not in store.judged_keys for key in keys)
-        first = 0
-        for is_missing, group in groupby(missing):
-            count = len(list(group))
-            if is_missing:
-                yield GenerationRequest(problem, first, count)
-            first += count
+        for is_stored, group in groupby(keys, lambda key: key in store.waiting_keys or key in store.judged_keys):
+            if not is_stored:
+                indices = [index for _, index in group]
+                yield GenerationRequest(problem, indices[0], len(indices))
 
 
 def generate_missing(

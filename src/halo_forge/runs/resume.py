@@ -217,9 +217,8 @@ class Resumption:
         what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-        raise JudgedDifferently(
-            f"{what}; start over with --fresh, or keep its texts, and judge them again with --rejudge"
-        )
+        advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
+        raise JudgedDifferently(f"{what}; {advice}")
 
     def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:
         """The requested identity, merged with the stored identity's record of the samples that are kept."""

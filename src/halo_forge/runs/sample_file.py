@@ -79,10 +79,9 @@ class CountedSamples:
         before, now = self.state, _state(self.path)
         if now == before:
             return False
-        if isinstance(before, str) or not isinstance(now, _FileStat) or _hash(self.path, before.size) != self.sha256:
-            advice = "score it again, with --fresh"
-            raise SampleFileError(f"{self.path} was changed or removed while it was judged; {advice}")
-        return now.size > before.size
+        if not isinstance(before, str) and isinstance(now, _FileStat) and _hash(self.path, before.size) == self.sha256:
+            return now.size > before.size
+        raise SampleFileError(f"{self.path} was changed or removed while it was judged; score it again, with --fresh")
 
 
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:
