@@ -495,7 +495,8 @@ class FromModel:
             with waiting(self._listener, f"loading {self._name} with engine {self._engine.info.engine}"):
                 placement = self._engine.load_model(self._cancel)
         except EngineUnfit as unfit:
-            if self._request is None or store.judged_keys or store.waiting_keys:  # a run with samples can't switch
+            has_texts = store.judged_keys or store.waiting_keys or store.files.steps.exists()
+            if self._request is None or has_texts:  # the texts of two engines must not be mixed
                 raise
             why = f"{self._engine.info.engine} did not start"
             self._change_engine(with_fallback(self._request, unfit), why)
@@ -546,8 +547,8 @@ class FromModel:
         keep their priority, because the model waits for them.
         """
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
-        if (warning := self._weights_warning) is not None:  # it stays true if the server gets its old weights back
-            identity.add_to_model(store, {identity.WEIGHTS_WARNING: warning})
+        warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
+        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning})
 
         generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None

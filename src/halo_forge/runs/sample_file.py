@@ -79,13 +79,9 @@ class CountedSamples:
         before, now = self.state, _state(self.path)
         if now == before:
             return False
-        if isinstance(before, str) or not isinstance(now, _FileStat) or _hash(self.path, before.size) != self.sha256:
-            raise self.changed()
-        return now.size > before.size
-
-    def changed(self) -> SampleFileError:
-        """The error for samples that changed while they were judged."""
-        return SampleFileError(f"{self.path} was changed or removed while it was judged; score it again, with --fresh")
+        if not isinstance(before, str) and isinstance(now, _FileStat) and _hash(self.path, before.size) == self.sha256:
+            return now.size > before.size
+        raise SampleFileError(f"{self.path} was changed or removed while it was judged; score it again, with --fresh")
 
 
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:

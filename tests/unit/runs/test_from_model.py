@@ -122,6 +122,10 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
     engine.load_error = EngineUnfit("no such layer")
     assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # its samples are from the first engine
 
+    Path("r.samples.jsonl").unlink()
+    write_lines("r.steps.jsonl", [{"problem_id": "a", "problem_hash": "x", "step": {}}])
+    assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # and so are the steps of its episodes
+
 
 def test_an_unfit_engine_is_not_tried_again_for_the_template_of_fill_in_the_middle(
     monkeypatch: pytest.MonkeyPatch,
@@ -431,3 +435,14 @@ def test_the_early_warning_advises_no_budget_for_completion_prompts() -> None:
     write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
     (warning,) = run(samples=4, prompt_style="completion")[1].alarms
     assert warning.endswith("add --max-tokens 8192 --fresh (if a problem has its own max_tokens, raise that)")
+
+
+def test_a_run_is_deterministic_only_if_all_its_samples_are(engine: FakeEngine) -> None:
+    def is_deterministic(engine_is: bool, samples: int) -> bool:
+        engine.info = replace(engine.info, deterministic=engine_is)
+        return bool(run(samples=samples)[0].setting("model", "deterministic"))
+
+    assert is_deterministic(True, samples=1)
+    assert is_deterministic(False, samples=1)  # nothing is generated
+    assert not is_deterministic(False, samples=2)
+    assert not is_deterministic(True, samples=3)
