@@ -134,6 +134,7 @@ def stop_if_cancelled(cancel: threading.Event | None) -> None:
 
 _OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
 _SAME_COMMAND = "run the same command"
+HOW_TO_RESUME = "run the same command, without --fresh, to resume"
 
 
 def options_to_keywords(message: str, keywords: Mapping[str, str], resume_hint: str) -> str:

@@ -4,7 +4,7 @@ import re
 from typing import AnyStr
 
 NO_NETWORK = re.compile(
-    r"Network is unreachable|(?:Temporary )?failure in name resolution|Name or service not known"
+    r"[Nn]etwork is unreachable|(?:Temporary )?failure in name resolution|Name or service not known"
     r"|Could(?: not|n't) resolve host|ENOTFOUND|EAI_AGAIN|UnknownHostException"
 )
 """The errors that libc, curl, Node.js and Java print without a network. Used for messages, never for verdicts."""

@@ -19,8 +19,8 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.files import Record, Source, open_file, read_records, stem
-from halo_forge.errors import ProblemFileError, UserError, quote
+from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_records, stem
+from halo_forge.errors import ProblemFileError, UserError, quote, quote_path
 from halo_forge.problems import (
     composed,
     exercism,
@@ -198,7 +198,11 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
     benchmarks = [name for name in BENCHMARKS if ":" not in name]
     known = [*names(), *_OTHER_NAMES, *benchmarks]  # to suggest one for a missing file
     with open_file(path, source, known) as stream:
-        return _build(stem(path), path, read_records(stream, source), source, selection)
+        problems = _build(stem(path), path, read_records(stream, source), source, selection)
+    if path.endswith(".problems.jsonl") and is_of_a_run(path):
+        what = f"{quote_path(path)} is a run's shortened copy of its problems, so verdicts may be wrong"
+        return replace(problems, warnings=(*problems.warnings, f"{what}; give the set itself."))
+    return problems
 
 
 def _build(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
-from halo_forge.comparison.build import build_comparison
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric, mean_pass_at_k
 from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS, effort_lines, is_agent
@@ -167,7 +167,9 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
     passes = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
     if result.problems and all(k > 1 and value is None for k, value in result.pass_at_k.items()):
         # No requested k has enough samples, so show pass@1 instead of no score at all.
-        pass_at_1 = build_comparison([result], result.name, [1]).rows[0].pass_at_k[1]
+        counts = [(count.n, count.c) for count in result.problems.values()]
+        pass_at_1 = mean_pass_at_k(counts, 1, result.groups_of(result.problems))
+        pass_at_1 = replace(pass_at_1, low=None, high=None) if result.unfinished else pass_at_1
         table.add_row(*_rate_row("pass@1", 1, pass_at_1, f"chance that a sample {passes}"))
     for k, value in result.pass_at_k.items():
         if value is None and k > 1 and not has_own_ks:

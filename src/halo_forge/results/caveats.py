@@ -11,7 +11,7 @@ from collections.abc import Callable, Container, Iterator, Sequence, Sized
 from dataclasses import dataclass, replace
 from itertools import islice
 
-from halo_forge.errors import pluralise, quote
+from halo_forge.errors import HOW_TO_RESUME, pluralise, quote
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
@@ -30,7 +30,6 @@ from halo_forge.verifiers.python.processes import runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
 MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
-_RESUME_ADVICE = "run the same command, without --fresh, to resume"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
 _HIGH_TEMPERATURE = 1.5
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
@@ -120,7 +119,7 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
             lowest = result.samples.passed / progress.wanted
             highest = lowest + (result.missing + result.unscored) / progress.wanted
             what += f"; in the end, between {lowest:.1%} and {highest:.1%} will have passed"
-    advice = _RESUME_ADVICE if progress.state is RunState.STOPPED else ""
+    advice = HOW_TO_RESUME if progress.state is RunState.STOPPED else ""
     yield Caveat("unfinished", what, advice, samples=None if progress.wanted is None else result.missing)
 
 
@@ -128,7 +127,7 @@ def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
     if (missing := run.result.missing) and run.result.unfinished is None:
         subject = pluralise(missing, "sample is", "samples are")
         what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case_suffix(run)}"
-        yield Caveat("incomplete", what, _RESUME_ADVICE, samples=missing)
+        yield Caveat("incomplete", what, HOW_TO_RESUME, samples=missing)
 
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
@@ -185,7 +184,7 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
     if (missing := result.total_missing - result.missing) and result.unfinished is None:
         what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimate_note}"
-        yield Caveat("incomplete_later", what, _RESUME_ADVICE, samples=missing)
+        yield Caveat("incomplete_later", what, HOW_TO_RESUME, samples=missing)
     if unscored := result.total_unscored - result.unscored:
         what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimate_note}"
         advice = "their lines in the folder of tries say why"

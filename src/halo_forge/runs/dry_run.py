@@ -6,7 +6,7 @@ It generates nothing, writes no run, builds no environment and downloads no mode
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,7 +22,7 @@ from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.types import Problem
-from halo_forge.types.events import Listener, ignore
+from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download, DryRun, RunPlan
 
 
@@ -93,17 +93,6 @@ def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec
         warning = f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
         run = replace(run, warnings=(warning, *run.warnings))
     return with_downloads(run, downloads)
-
-
-def plan_without_engines(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
-    """Check and plan runs on the same problems without opening a sandbox or an engine. `specs` is keyed by title."""
-    chosen = choose_problems(next(iter(specs.values())))
-    runs = []
-    for title, spec in specs.items():
-        source = FromModel(spec, chosen, ignore, cancel)
-        source.check()
-        runs.append(replace(source.plan(chosen.problems), title=title))
-    return DryRun(tuple(runs), (source.workload(chosen.problems).precision(chosen.problems.name, alpha),))
 
 
 def with_downloads(run: RunPlan, downloads: list[Download]) -> RunPlan:

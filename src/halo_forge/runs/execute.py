@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 
-from halo_forge.errors import Cancelled, PhaseFailed, pluralise, stop_if_cancelled
+from halo_forge.errors import HOW_TO_RESUME, Cancelled, PhaseFailed, pluralise, stop_if_cancelled
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -24,7 +24,7 @@ from halo_forge.runs.identity import add_sandbox, load_time
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, judge_all, measure_hardware, open_judging, read_hardware_sessions
 from halo_forge.runs.outputs import Outputs, declare_named_output
-from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, publish
+from halo_forge.runs.publish import deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import ResultFileError, StoreError, pluralise
+from halo_forge.errors import HOW_TO_RESUME, ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
@@ -35,7 +35,6 @@ from halo_forge.types.events import Finished, Listener, Note, waiting
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
-HOW_TO_RESUME = "run the same command, without --fresh, to resume"
 OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
 _RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged

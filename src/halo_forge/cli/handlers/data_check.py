@@ -13,7 +13,7 @@ from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
-from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
+from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
 from halo_forge.report.progress import Display
@@ -21,7 +21,6 @@ from halo_forge.report.terminal import plain_table
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.outputs import file_or_in_folder, safe_name
-from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
 

@@ -22,9 +22,8 @@ from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.data.from_repo.survey import Survey, survey
-from halo_forge.errors import Cancelled, StoreError, UserError
+from halo_forge.errors import HOW_TO_RESUME, Cancelled, StoreError, UserError
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
-from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember, restorer
 from halo_forge.tasks.function.verifier import project_and_function

@@ -23,7 +23,7 @@ from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
 from halo_forge.comparison.statistics import group_means, score_gaps
-from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
+from halo_forge.errors import HOW_TO_RESUME, EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
@@ -45,7 +45,7 @@ from halo_forge.runs.inputs import choose_problems, download_model, id_file
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.precision import half_width, least_precise, smallest_difference
-from halo_forge.runs.publish import HOW_TO_RESUME, write_comparison_page
+from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document

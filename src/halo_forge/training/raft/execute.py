@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.errors import PhaseFailed, UserError, pluralise
+from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, UserError, pluralise
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.preview import missing_download
@@ -32,7 +32,7 @@ from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import page_output, path_of, safe_name
-from halo_forge.runs.publish import HOW_TO_RESUME, track
+from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare

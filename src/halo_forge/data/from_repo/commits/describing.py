@@ -11,12 +11,11 @@ from typing import cast
 from halo_forge.data.from_repo.commits.change import Change, Edit
 from halo_forge.data.from_repo.commits.quoting import QuoteFinder
 from halo_forge.data.from_repo.screening import LeftOut, Reason
-from halo_forge.errors import ModelError, quote, stop_if_cancelled
+from halo_forge.errors import HOW_TO_RESUME, ModelError, quote, stop_if_cancelled
 from halo_forge.models.base import Engine, SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request, encodable
 from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
 from halo_forge.runs.inputs import download_model
-from halo_forge.runs.publish import HOW_TO_RESUME
 from halo_forge.types import Anomaly, FinishReason
 from halo_forge.types.events import Listener
 
