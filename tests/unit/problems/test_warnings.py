@@ -91,7 +91,7 @@ def test_other_keys_are_no_reason_to_warn(tmp_path: Path, record: dict[str, Any]
 def test_a_runs_shortened_copy_of_its_problems_is_warned_of(tmp_path: Path) -> None:
     copy = tmp_path / "x.problems.jsonl"
     copy.write_text('{"id": "a", "prompt": "p", "language": "python", "tests": "assert f()"}\n')
-    assert not load_problems(copy).warnings
+    assert not load_problems(str(copy)).warnings
     (tmp_path / "x.run.json").write_text("{}")
-    (warning,) = load_problems(copy).warnings
+    (warning,) = load_problems(str(copy)).warnings
     assert "shortened copy of its problems, so verdicts may be wrong" in warning
