@@ -33,7 +33,7 @@ import torch
 import transformers
 
 from halo_forge.models.directories import Checkpoint
-from halo_forge.models.gguf_export.convert import write_gguf
+from halo_forge.models.gguf_export.convert import needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, write_known_model
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -149,6 +149,10 @@ def test_words_from_the_file_that_it_was_made_from(
     assert all(before[name].contents() == after[name].contents() for name in words)
 
 
+def write_f16(place: Path, file: Path, tokenizer_from: Path | None = None) -> None:
+    write_gguf(Checkpoint(place), file, "F16", None, LlamaCppTools(None, threading.Event()), print, tokenizer_from)
+
+
 def changed(place: Path, **settings: Any) -> None:
     """Other settings in a model's config.json."""
     config = json.loads((place / "config.json").read_text())
@@ -161,40 +165,45 @@ REFUSED: dict[str, tuple[Callable[[Path], object], str]] = {
     "window": (lambda place: changed(place, use_sliding_window=True), "sliding window.*convert_hf_to_gguf"),
     "rope": (lambda place: changed(place, rope_parameters=ROPE), "scaled by linear.*convert_hf_to_gguf"),
     "activation": (lambda place: changed(place, hidden_act="gelu"), "gelu.*convert_hf_to_gguf"),
-    "adapter": (lambda place: (place / "adapter_config.json").write_text("{}"), "adapter.*merged weights"),
-    "weights": (lambda place: (place / "model.safetensors").unlink(), "no safetensors; copy"),
+    "weights": (lambda place: (place / "model.safetensors").unlink(), "holds no weights.*; copy"),
     "damaged": (lambda place: os.truncate(place / "model.safetensors", 5000), "cannot be written as a GGUF file"),
     "nothing": (lambda place: shutil.rmtree(place), "cannot be loaded"),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize("kind", REFUSED)
-def test_what_cannot_be_written(kind: str, small_directory: Path, tmp_path: Path) -> None:
+def test_what_cannot_be_written(
+    kind: str, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """One line, and neither a new file nor a part of one."""
     damage, complaint = REFUSED[kind]
     place = tmp_path / "model"
     short_model("qwen2", small_directory, place)
     damage(place)
+    monkeypatch.setenv("PATH", str(tmp_path))  # without llama.cpp's converter
     with pytest.raises(ModelError, match=complaint) as caught:
-        export_gguf(place, tmp_path / "out" / "model.gguf")
+        write_f16(place, tmp_path / "out" / "model.gguf")
     assert "\n" not in str(caught.value)
     assert not (tmp_path / "out").exists() or list((tmp_path / "out").iterdir()) == []
 
 
-def test_another_tokenizer_is_refused(small_file: Path, small_directory: Path, tmp_path: Path) -> None:
+def test_another_tokenizer_is_refused(
+    small_file: Path, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """An unknown rule, a file of another model, and a rule that llama.cpp knows under this name otherwise."""
+    monkeypatch.setenv("PATH", str(tmp_path))  # without llama.cpp's converter
     as_bytes = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True}
     unknown = {"type": "Sequence", "pretokenizers": [{"type": "Punctuation"}, as_bytes]}
     short_model("llama", small_directory, tmp_path, {"pre_tokenizer": unknown})
     with pytest.raises(ModelError, match="not byte-level BPE of a known kind"):
-        export_gguf(tmp_path, tmp_path / "model.gguf")
+        write_f16(tmp_path, tmp_path / "model.gguf")
     short_model("qwen2", small_directory, tmp_path)
     with pytest.raises(ModelError, match=r"llama\.cpp reads its tokenizer differently"):
-        export_gguf(tmp_path, tmp_path / "model.gguf", tokenizer_from=small_file)
+        write_f16(tmp_path, tmp_path / "model.gguf", tokenizer_from=small_file)
     with pytest.raises(ModelError, match=rf"has {WORDS} tokens and .* 0"):
-        export_gguf(tmp_path, tmp_path / "model.gguf", tokenizer_from=bare(tmp_path / "bare.gguf"))
+        write_f16(tmp_path, tmp_path / "model.gguf", tokenizer_from=bare(tmp_path / "bare.gguf"))
     with pytest.raises(ModelError, match=r"nowhere\.gguf: No such file"):
-        export_gguf(tmp_path, tmp_path / "model.gguf", tokenizer_from=tmp_path / "nowhere.gguf")
+        write_f16(tmp_path, tmp_path / "model.gguf", tokenizer_from=tmp_path / "nowhere.gguf")
     assert not (tmp_path / "model.gguf").exists()
 
 
@@ -224,19 +233,18 @@ def test_a_file_gets_the_permissions_of_the_umask_or_of_its_predecessor(small_di
     short_model("llama", small_directory, tmp_path)
     file, umask = tmp_path / "model.gguf", os.umask(0o077)
     try:
-        export_gguf(tmp_path, file)
+        write_f16(tmp_path, file)
     finally:
         os.umask(umask)
     assert file.stat().st_mode & 0o777 == 0o600
 
-    write_gguf(Checkpoint(tmp_path), file, "F16", None, LlamaCppTools(None, threading.Event()), print)
+    write_f16(tmp_path, file)
     assert file.stat().st_mode & 0o777 == 0o600
 
 
-def test_types_that_are_not_written(tmp_path: Path) -> None:
+def test_other_types_are_left_to_the_quantizer() -> None:
     assert tuple(FILE_TYPES) == ("f32", "f16", "bf16", "q8_0")
-    with pytest.raises(ModelError, match=r"'q4_k_m' is none of f32, .*convert_hf_to_gguf\.py"):
-        export_gguf(tmp_path, tmp_path / "model.gguf", "q4_k_m")
+    assert needs_quantizer("Q4_K_M", None)
 
 
 def test_a_built_in_model_is_written_the_same_without_transformers(small_directory: Path, tmp_path: Path) -> None:

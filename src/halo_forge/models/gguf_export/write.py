@@ -12,7 +12,6 @@ from __future__ import annotations
 import json
 import math
 import os
-import tempfile
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass
@@ -26,20 +25,11 @@ from gguf.utility import SafetensorsLocal
 
 from halo_forge.errors import ModelError, first_line, os_errors
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import (
-    ADAPTER_FILE,
-    GGUF_LEARNED_KEY,
-    LEARNED_FILE,
-    MODEL_FILE,
-    Checkpoint,
-    short_name,
-)
+from halo_forge.models.directories import GGUF_LEARNED_KEY, LEARNED_FILE, MODEL_FILE, Checkpoint, short_name
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
-from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
 from halo_forge.models.prompt_style import GGUF_STYLE_KEY, style_description, trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.store.files import move_over
 
 Array = np.ndarray[Any, Any]
 
@@ -50,32 +40,32 @@ _LLAMA3_ROPE = "llama3"
 _OUTPUT_WEIGHT = "lm_head.weight"
 _EMBEDDING_WEIGHT = "embed_tokens.weight"
 _LARGEST_F16 = 65504.0
-_PACKAGES = ("torch", "transformers")
 _NUMPY_DTYPES = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
 
 
 def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer_from: Path | None = None) -> None:
-    """Write a directory's model to the file `target`, which is overwritten.
+    """Write merged weights to `target`. A failure may leave a part of it; `convert.write_gguf` writes atomically.
 
     Args:
         file_type: one of `FILE_TYPES`.
         tokenizer_from: the GGUF file that the model was trained from, if any: its tokenizer is copied unchanged.
     """
-    if file_type not in FILE_TYPES:
-        types = ", ".join(FILE_TYPES)
-        raise ModelError(
-            f"'{file_type}' is none of {types}; for other types use halo-forge models export, or llama.cpp's "
-            "convert_hf_to_gguf.py and llama-quantize"
-        )
-    require_training_packages(_PACKAGES, f"writing {target} needs")
-    if (directory / ADAPTER_FILE).is_file():
-        raise ModelError(f"{directory} is an adapter; give the directory of the merged weights")
-    with os_errors(ModelError, str(target), "make room, or choose another place"):
-        target.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=target.parent, prefix=f".{target.name}-") as staging:
-            partial = Path(staging, target.name)
-            _write_and_verify(directory, partial, file_type, tokenizer_from)
-            move_over(partial, target)
+    from halo_forge.models.transformers.load import read_config, read_eos_ids, read_tokenizer
+
+    weights = Checkpoint(directory)
+    config, tokenizer = read_config(weights), read_tokenizer(weights)
+    check_supported(directory, config)
+    prompts = PromptTokenizer(tokenizer, read_eos_ids(weights), SamplingSettings(), str(directory), weights)
+    try:
+        vocabulary = tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id)
+        with os_errors(ModelError, str(target), "make room, or choose another place"):
+            _write(directory, target, file_type, config, vocabulary)
+    except ModelError:
+        raise
+    except Exception as error:  # gguf and transformers may raise any exception
+        raise ModelError(f"{directory} cannot be written as a GGUF file: {first_line(error)}") from error
+    if not same_tokens(target, tokenizer):
+        raise NeedsConverter(directory, "llama.cpp reads its tokenizer differently")
 
 
 def write_known_model(directory: Path, target: Path, file_type: str) -> None:
@@ -86,23 +76,6 @@ def write_known_model(directory: Path, target: Path, file_type: str) -> None:
     values = json.loads((directory / MODEL_FILE).read_bytes())
     config = SimpleNamespace(**values, rope_parameters={"rope_theta": values["rope_theta"]})
     _write(directory, target, file_type, config, Vocabulary.read(directory))
-
-
-def _write_and_verify(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
-    from halo_forge.models.transformers.load import read_config, read_eos_ids, read_tokenizer
-
-    weights = Checkpoint(directory)
-    config, tokenizer = read_config(weights), read_tokenizer(weights)
-    check_supported(directory, config)
-    prompts = PromptTokenizer(tokenizer, read_eos_ids(weights), SamplingSettings(), str(directory), weights)
-    try:
-        _write(directory, target, file_type, config, tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id))
-    except (ModelError, OSError):
-        raise
-    except Exception as error:  # gguf and transformers may raise any exception
-        raise ModelError(f"{directory} cannot be written as a GGUF file: {first_line(error)}") from error
-    if not same_tokens(target, tokenizer):
-        raise NeedsConverter(directory, "llama.cpp reads its tokenizer differently")
 
 
 def check_supported(directory: Path, config: Any) -> None:
