@@ -16,7 +16,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import LEARNED_FILE, Checkpoint, short_name, weight_bytes, weight_files
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
 from halo_forge.models.gguf_export.tools import CONVERTER, NO_PREDICTION_LAYERS, LlamaCppTools, clone_advice
-from halo_forge.models.gguf_export.write import FILE_TYPES, check_supported, export_gguf, has_own_output_layer
+from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer, why_unsupported
 from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.llamacpp.library import LoadedModel
 from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
@@ -65,7 +65,7 @@ def write_gguf(
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
             options = [*_style_options(directory, temp_dir), *_mtp_options(directory, config)]
-            tools.convert(directory, file, file_type, f"{weights.path}: {error.reason}", options)
+            tools.convert(directory, file, file_type, f"{weights.path}: {error}", options)
             _check_output_layer(directory, file, weights.path)
             _check_loads(file, weights.path)
         if quantizes:
@@ -80,10 +80,8 @@ def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
     """Raise `ModelError` if the model's architecture needs llama.cpp's converter, and it cannot be found."""
     from halo_forge.models.transformers.load import read_config
 
-    try:
-        check_supported(weights.base, read_config(weights))
-    except NeedsConverter as error:
-        tools.converter(f"{weights.path}: {error.reason}")
+    if (reason := why_unsupported(read_config(weights))) is not None:
+        tools.converter(f"{weights.path}: {reason}")
 
 
 def _style_options(directory: Path, folder: Path) -> list[str]:

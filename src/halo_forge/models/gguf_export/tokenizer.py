@@ -32,14 +32,7 @@ _SPECIAL = ("bos", "eos", "unk", "pad")
 
 
 class NeedsConverter(ModelError):
-    """halo-forge's GGUF writer does not support this model, but llama.cpp's converter may."""
-
-    def __init__(self, directory: Path, reason: str) -> None:
-        super().__init__(
-            f"{directory} cannot be written as GGUF here: {reason}; use halo-forge models export, which runs "
-            "llama.cpp's convert_hf_to_gguf.py"
-        )
-        self.reason = reason
+    """halo-forge's GGUF writer does not support this model, but llama.cpp's converter may. The message says why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +85,7 @@ def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, ro
     name = _SPLIT_RULES.get(_pre_tokenizer_steps(definition))
     if definition["model"]["type"] != "BPE" or name is None:
         raise NeedsConverter(
-            directory, f"its tokenizer is not byte-level BPE of a known kind ({', '.join(_SPLIT_RULES.values())})"
+            f"its tokenizer is not byte-level BPE of a known kind ({', '.join(_SPLIT_RULES.values())})"
         )
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre(name)

@@ -54,7 +54,8 @@ def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer
 
     weights = Checkpoint(directory)
     config, tokenizer = read_config(weights), read_tokenizer(weights)
-    check_supported(directory, config)
+    if (reason := why_unsupported(config)) is not None:
+        raise NeedsConverter(reason)
     prompts = PromptTokenizer(tokenizer, read_eos_ids(weights), SamplingSettings(), str(directory), weights)
     try:
         vocabulary = tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id)
@@ -65,7 +66,7 @@ def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer
     except Exception as error:  # gguf and transformers may raise any exception
         raise ModelError(f"{directory} cannot be written as a GGUF file: {first_line(error)}") from error
     if not same_tokens(target, tokenizer):
-        raise NeedsConverter(directory, "llama.cpp reads its tokenizer differently")
+        raise NeedsConverter("llama.cpp reads its tokenizer differently")
 
 
 def write_known_model(directory: Path, target: Path, file_type: str) -> None:
@@ -78,18 +79,18 @@ def write_known_model(directory: Path, target: Path, file_type: str) -> None:
     _write(directory, target, file_type, config, Vocabulary.read(directory))
 
 
-def check_supported(directory: Path, config: Any) -> None:
-    """Raise `ModelError` if the model has a feature that this writer would silently convert wrongly."""
+def why_unsupported(config: Any) -> str | None:
+    """Why this writer would silently convert a model wrongly; ``None`` if it supports the model."""
     if config.model_type not in ARCHITECTURES:
-        names = ", ".join(ARCHITECTURES)
-        raise NeedsConverter(directory, f"it is a {config.model_type} model, and halo-forge writes only {names}")
+        return f"it is a {config.model_type} model, and halo-forge writes only {', '.join(ARCHITECTURES)}"
     if config.hidden_act != "silu":
-        raise NeedsConverter(directory, f"its activation is {config.hidden_act}")
+        return f"its activation is {config.hidden_act}"
     if getattr(config, "use_sliding_window", False):
-        raise NeedsConverter(directory, "it has a sliding window")
+        return "it has a sliding window"
     rope = config.rope_parameters.get("rope_type", "default")
     if rope not in ("default", _LLAMA3_ROPE):
-        raise NeedsConverter(directory, f"its positions are scaled by {rope}")
+        return f"its positions are scaled by {rope}"
+    return None
 
 
 def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:

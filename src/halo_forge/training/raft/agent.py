@@ -82,15 +82,12 @@ def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
     """Raise `ModelError` if the model cannot be sampled or trained with tool calls."""
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}], "a prompt with tools"):
         raise ModelError(f"the model's chat template ignores tools; {_advice_without_tools(plan)}")
-    from halo_forge.models.gguf_export.tokenizer import NeedsConverter
-    from halo_forge.models.gguf_export.write import check_supported
+    from halo_forge.models.gguf_export.write import why_unsupported
     from halo_forge.models.transformers.load import read_config
 
-    try:
-        check_supported(plan.base, read_config(resolve(plan.base)))
-    except NeedsConverter as error:
+    if (reason := why_unsupported(read_config(resolve(plan.base)))) is not None:
         what = f"llama.cpp runs a model that calls tools, and {plan.base} cannot be written as GGUF here"
-        raise ModelError(f"{what}: {error.reason}; {_advice_without_tools(plan)}") from None
+        raise ModelError(f"{what}: {reason}; {_advice_without_tools(plan)}")
 
 
 @contextlib.contextmanager
