@@ -31,12 +31,13 @@ from starlette.routing import Route
 from halo_forge._util.json_errors import describe_json_error
 from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.errors import JudgeError, ToolchainError, UserError
-from halo_forge.integrations.serve import Refused, run_code
+from halo_forge.integrations.serve import run_code
 from halo_forge.integrations.serve.nemo_gym import bodies
 from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.integrations.serve.sessions import COOKIE, Sessions
 from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, installed_version
+from halo_forge.models.wire.served.reading import RequestError
 from halo_forge.problems.wire import WireProblem
 from halo_forge.rewards import answer_of, problem_of
 from halo_forge.rewards.episodes import answer_and_problem
@@ -218,14 +219,14 @@ class JudgeServer:
 
     @asynccontextmanager
     async def _admit_request(self, request: Request) -> AsyncIterator[bytes]:
-        """Yield a request's body, and count it against the queue and memory limits. Raises `Refused` if not allowed."""
+        """Yield a request's body, counted against the queue and memory limits. Raises `RequestError` if not allowed."""
         if not self._is_authorized(request):
-            raise Refused(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN_MESSAGE)
+            raise RequestError(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN_MESSAGE)
         when_full = _STATUS_WHEN_FULL.get(request.scope["path"], HTTPStatus.SERVICE_UNAVAILABLE)
         if self._open_requests >= self._max_requests:
             async for _ in request.stream():  # clients do not read the response until they have sent everything
                 pass
-            raise Refused(when_full, f"{self._max_requests} requests are open already; try again")
+            raise RequestError(when_full, f"{self._max_requests} requests are open already; try again")
         reserved_bytes = 0
 
         def reserve(size: int) -> bool:
@@ -247,14 +248,15 @@ class JudgeServer:
                 else:
                     received.close()  # frees its memory
             if not fits:
-                raise Refused(when_full, memory_full_message)
+                raise RequestError(when_full, memory_full_message)
             body = received.getvalue()
             is_rollout = self.sessions is not None and request.url.path == "/verify"
             value_count = count_values(bodies.without_token_ids(body) if is_rollout else body, MAX_VALUES)
             if value_count > MAX_VALUES:
-                raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
+                why = f"a request may have {MAX_VALUES:,} JSON values"
+                raise RequestError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, why)
             if not reserve(max(len(body), BYTES_PER_VALUE * value_count)):
-                raise Refused(when_full, memory_full_message)
+                raise RequestError(when_full, memory_full_message)
             yield body
         finally:
             self._open_requests -= 1
@@ -376,8 +378,8 @@ async def _response_or_error(work: Awaitable[Response]) -> Response:
     """The response that `work` returns, or the HTTP error for its exception."""
     try:
         return await work
-    except Refused as refused:
-        return _error_response(refused.status, str(refused))
+    except RequestError as error:
+        return _error_response(error.status, str(error))
     except ClientDisconnect:
         return Response(status_code=_STATUS_CLIENT_CLOSED)
     except asyncio.CancelledError:  # only the HTTP server cancels a handler, when it shuts down
@@ -438,10 +440,10 @@ def _parse_json_object(text: str | bytes) -> JSONObject:
     return value
 
 
-def _json_response(content: object, status: HTTPStatus = HTTPStatus.OK) -> Response:
+def _json_response(content: object, status: int = HTTPStatus.OK) -> Response:
     """A JSON response. It is encoded in ASCII, because texts may contain lone surrogates."""
     return Response(json.dumps(content), status, media_type="application/json")
 
 
-def _error_response(status: HTTPStatus, message: str) -> Response:
+def _error_response(status: int, message: str) -> Response:
     return _json_response({"error": message}, status)

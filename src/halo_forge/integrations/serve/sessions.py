@@ -16,7 +16,7 @@ from http import HTTPStatus
 from halo_forge._util.closing import on_failure
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.integrations.environment import EPISODE_OVER, Environment, OpenEpisode
-from halo_forge.integrations.serve import Refused
+from halo_forge.models.wire.served.reading import RequestError
 from halo_forge.types import JSONObject, Verdict
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME
 
@@ -80,14 +80,15 @@ class Sessions:
     async def _wait_for_slot(self) -> None:
         full_message = f"{self._max_open} sessions are open already"
         if self._waiting_count >= MAX_WAITING:
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{full_message}, and {MAX_WAITING:,} more wait; try again")
+            why = f"{full_message}, and {MAX_WAITING:,} more wait; try again"
+            raise RequestError(HTTPStatus.SERVICE_UNAVAILABLE, why)
         self._waiting_count += 1
         try:
             async with asyncio.timeout(self._wait_s):
                 await self._free_slots.acquire()
         except TimeoutError:
             why = f"{full_message}, and this one got no turn within {self._wait_s:g} s (--session-wait); try again"
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, why) from None
+            raise RequestError(HTTPStatus.SERVICE_UNAVAILABLE, why) from None
         finally:
             self._waiting_count -= 1
 
@@ -143,7 +144,7 @@ class Sessions:
         session = self._open.get(session_id) or self._ended.get(session_id)
         if session is None:
             why = f"there is no such session; one ends after {self._idle_s:g} s without a request"
-            raise Refused(HTTPStatus.GONE, why)
+            raise RequestError(HTTPStatus.GONE, why)
         session.expiry.cancel()
         session.open_requests += 1
         try:
