@@ -83,7 +83,9 @@ class Reader(Protocol[T_co]):
         """The parsed result, once the whole reply has been fed."""
 
 
-class _ObjectReader:
+class ObjectReader:
+    """The `Reader` for a reply that is one JSON object."""
+
     is_done = False
 
     def __init__(self) -> None:
@@ -198,20 +200,11 @@ class ServerClient:
         self._last_answer_at = self._last_event_at = time.monotonic()
         return answer
 
-    async def get(self, url: str, about: str, *, as_anthropic: bool = False) -> JSONObject:
-        """Send a GET request, with retries, and return the JSON object of the reply. See `request`."""
-        return await self.request(url, None, about, _ObjectReader, as_anthropic=as_anthropic)
-
-    async def try_json(self, url: str, body: JSONObject | None = None, *, raises: bool = False) -> JSONObject:
-        """Get the JSON object at a URL that the server may not have. Tries once, and returns ``{}`` on failure.
-
-        With `raises`, a rejection raises `RequestRejected` instead.
-        """
+    async def try_json(self, url: str, body: JSONObject | None = None) -> JSONObject:
+        """Get the JSON object at a URL that the server may not have. Tries once, and returns ``{}`` on failure."""
         try:
-            return await self._send(url, body, self._headers(), _ObjectReader())
-        except (RequestRejected, TransientError) as failure:
-            if raises and isinstance(failure, RequestRejected):
-                raise
+            return await self._send(url, body, self._headers(), ObjectReader())
+        except (RequestRejected, TransientError):
             return {}
 
     async def aclose(self) -> None:

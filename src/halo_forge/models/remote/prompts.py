@@ -27,8 +27,8 @@ from halo_forge.models.prompt_style import (
     choose,
     gguf_evidence,
 )
-from halo_forge.models.remote.failures import RequestRejected
-from halo_forge.models.remote.http import ServerClient
+from halo_forge.models.remote.failures import RequestRejected, TransientError
+from halo_forge.models.remote.http import ObjectReader, ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, VLLM, ServedModel
 from halo_forge.types import PromptStyle
 
@@ -127,9 +127,9 @@ async def _ollama_choice(client: ServerClient, model: ServedModel, settings: Sam
 async def _vllm_choice(client: ServerClient, model: ServedModel) -> PromptChoice:
     body = {"model": model.name, "messages": QUESTION}
     try:
-        await client.try_json(f"{client.root}/tokenize", body, raises=True)
-    except RequestRejected as rejected:
-        if rejected.lacks_chat_template:
+        await client.request_once(f"{client.root}/tokenize", body, ObjectReader())
+    except (RequestRejected, TransientError) as error:
+        if isinstance(error, RequestRejected) and error.lacks_chat_template:
             return WITHOUT_TEMPLATE
     return ASSUMED_CHAT
 

@@ -24,7 +24,7 @@ from halo_forge.models.gguf import file_size
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.remote.address import API_KEY, Address
 from halo_forge.models.remote.failures import RequestRejected, count_in
-from halo_forge.models.remote.http import ANTHROPIC_HOST, ServerClient
+from halo_forge.models.remote.http import ANTHROPIC_HOST, ObjectReader, ServerClient
 from halo_forge.models.remote.reply import ReplyReader
 from halo_forge.models.remote.server_kinds import (
     KINDS,
@@ -254,10 +254,10 @@ def rejection_error(rejected: RequestRejected, base: str, model: str | None, opt
 async def _list_models(client: ServerClient) -> list[JSONObject]:
     url, about = f"{client.base}/models", "the list of its models"
     try:
-        cards = (await client.get(url, about)).get("data")
+        cards = (await client.request(url, None, about, ObjectReader)).get("data")
     except RequestRejected as rejected:
         try:
-            cards = (await client.get(url, about, as_anthropic=True)).get("data")
+            cards = (await client.request(url, None, about, ObjectReader, as_anthropic=True)).get("data")
         except (RequestRejected, EngineError):
             raise rejected from None
     return [card for card in as_objects(cards) if isinstance(card.get("id"), str)]
