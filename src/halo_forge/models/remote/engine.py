@@ -40,6 +40,7 @@ from halo_forge.models.remote.http import RetryPolicy, ServerClient
 from halo_forge.models.remote.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.request_format import RequestFormat
 from halo_forge.models.remote.requesting import Requester
+from halo_forge.models.remote.sampling_fields import chosen_fields
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.types import JSONObject, PromptStyle
@@ -97,7 +98,7 @@ class OpenAIEngine:
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
         request_format = _initial_format(model, style, address, settings)
-        request_format.user_fields(self.settings)  # raises for settings that the server is known to ignore
+        chosen_fields(model, request_format.api, self.settings)  # raises if the server is known to ignore a setting
         self._has_others = has_others
         self._max_conversations = _parallel_conversations(model, address) if concurrency is None else concurrency
         # A request that waits in the server's queue would get any slot, and not the one that has its prompt.

@@ -94,10 +94,6 @@ class RequestFormat:
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
         return {name: value for name, value in fields.items() if name not in dropped}
 
-    def user_fields(self, settings: SamplingSettings) -> dict[str, JSONObject]:
-        """The extra request fields that the user asked for, grouped by the command-line option that asked for them."""
-        return chosen_fields(self.model, self.api, settings)
-
 
 def request_body(request: Request, settings: SamplingSettings, fmt: RequestFormat, max_tokens: int) -> JSONObject:
     """The JSON body to send to the server for `request`."""
@@ -127,7 +123,7 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
     has_lowered_limit = max_tokens < settings.max_total_tokens
     if has_lowered_limit and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
         del body["thinking"]
-    for fields in fmt.user_fields(settings).values():
+    for fields in chosen_fields(fmt.model, fmt.api, settings).values():
         body = _deep_merge(body, fields)
     if body.get("stream") is not True:
         body.pop("stream_options", None)

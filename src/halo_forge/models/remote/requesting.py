@@ -26,7 +26,7 @@ from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.refusals import RefusalTest, Refused
 from halo_forge.models.remote.reply import Choice, ReplyReader
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, request_body, without_rejected
-from halo_forge.models.remote.sampling_fields import ThinkingField
+from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
 from halo_forge.models.remote.throttle import Throttle
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
@@ -304,7 +304,7 @@ class Requester:
             return self.has_answered, f"the prompt {why}"
         settings = rejected_settings(fmt, rejected)
         options = [self._user_options[name] for name in settings if name in self._user_options]  # those at fault
-        for option, fields in fmt.user_fields(self._settings).items():
+        for option, fields in chosen_fields(fmt.model, fmt.api, self._settings).items():
             if any(map(rejected.mentions, fields)):
                 options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
