@@ -23,14 +23,13 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
-from halo_forge.models.request_pool import start_thread
+from halo_forge.models.request_pool import POLL_S, start_thread
 from halo_forge.types import JSONObject, SampleKey
 
 _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 16  # samples of a problem that go to the same server, which then processes the prompt once
 _QUEUE_SIZE = 256  # samples that may wait for the consumer
-_POLL_S = 0.1
 _ALL_SILENT_S = 30.0  # if no server has delivered a sample for this long, all are assumed to be failing
 _MAX_OUTAGE_S = 300.0  # the run fails when no server has answered for this long
 _MAX_PARALLEL_CONNECTS = 32  # servers that are connected to at the same time
@@ -139,7 +138,7 @@ class _Dispatcher:
         try:
             while active_threads:
                 try:
-                    item = self._results.get(timeout=_POLL_S)
+                    item = self._results.get(timeout=POLL_S)
                 except queue.Empty:
                     if self._stopped.is_set():
                         return
@@ -206,7 +205,7 @@ class _Dispatcher:
                 if self._is_finished:
                     self._condition.notify_all()
                 else:
-                    self._condition.wait(_POLL_S)
+                    self._condition.wait(POLL_S)
         return False
 
     def _take_request(self, engine: OpenAIEngine) -> Request | None:
@@ -241,7 +240,7 @@ class _Dispatcher:
     def _put(self, item: Reply | BaseException | None) -> None:
         while not self._stopped.is_set():
             with suppress(queue.Full):
-                self._results.put(item, timeout=_POLL_S)
+                self._results.put(item, timeout=POLL_S)
                 return
 
 

@@ -17,8 +17,8 @@ from functools import partial
 
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo, split_requests
 from halo_forge.models.messages import Reply, Request
-from halo_forge.models.request_pool import start_thread
-from halo_forge.solvers.episodes.request_queue import POLL_S, RequestQueue
+from halo_forge.models.request_pool import POLL_S, start_thread
+from halo_forge.solvers.episodes.request_queue import RequestQueue
 from halo_forge.solvers.episodes.watching import FIRST_EPISODES, stop_if_all_refused
 from halo_forge.types import Problem, Sample
 

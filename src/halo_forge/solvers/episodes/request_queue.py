@@ -15,9 +15,8 @@ from dataclasses import replace
 from halo_forge.errors import Cancelled, EngineError
 from halo_forge.models.base import Engine, capabilities
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
+from halo_forge.models.request_pool import POLL_S
 from halo_forge.types import SampleKey
-
-POLL_S = 0.1  # how soon a thread notices that the run has stopped
 
 
 class RequestQueue:
