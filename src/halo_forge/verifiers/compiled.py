@@ -370,16 +370,10 @@ class CompiledVerifier:
         script = _RUN_COMPILER
         if spec.product:
             script = _RETURN_DIRECTORY if spec.product.endswith("/") else _RETURN_FILE
-        call = toolchain.argv(spec.compile, names, limits)
-        show_once(f"the command of {spec.compiler}", lambda: shlex.join(call))
-        return Command(
-            argv=("/bin/sh", "-c", script, "compile", RESULT_FD, spec.product, *call),
-            limits=limits,
-            files=files,
-            wants_result=True,
-            read_only=toolchain.read_only,
-            env=toolchain.env(spec.compile_env, names, limits),
-        )
+        compiler = toolchain.command(spec.compile, spec.compile_env, names, limits)
+        show_once(f"the command of {spec.compiler}", lambda: shlex.join(compiler.argv))
+        argv = ("/bin/sh", "-c", script, "compile", RESULT_FD, spec.product, *compiler.argv)
+        return replace(compiler, argv=argv, files=files, wants_result=True)
 
 
 def run_limits(context: JudgeContext, spec: CompiledLanguage, problem: Problem, source: str) -> ResourceLimits:
@@ -395,20 +389,20 @@ def run_command(
 ) -> Command:
     """The command that runs a program with an input; `files` are those that `CompiledVerifier.compile` returned."""
     spec = toolchain.spec
-    argv = toolchain.argv(spec.run, names, limits)
+    command = toolchain.command(spec.run, spec.run_env, names, limits)
+    argv = command.argv
     if _ARCHIVE in files:
-        argv = ["/bin/sh", "-c", _UNPACK_AND_RUN, "run", *argv]
+        argv = ("/bin/sh", "-c", _UNPACK_AND_RUN, "run", *argv)
     if spec.tests.writes_report:
-        argv = ["/bin/sh", "-c", _LINK_REPORT_AND_RUN, RESULT_PATH, *argv]
+        argv = ("/bin/sh", "-c", _LINK_REPORT_AND_RUN, RESULT_PATH, *argv)
     needs_tools = spec.run[0].startswith("{")  # "{node}", as opposed to "./program"
-    return Command(
-        argv=tuple(argv),
-        limits=limits,
+    return replace(
+        command,
+        argv=argv,
         files=files,
         stdin=stdin.encode("utf-8", "surrogatepass"),
         wants_result=spec.tests.writes_report,
         read_only=toolchain.read_only if needs_tools else spec.run_directories,
-        env=toolchain.env(spec.run_env, names, limits),
     )
 
 

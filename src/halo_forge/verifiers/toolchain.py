@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import ToolchainError
-from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import Headers
@@ -185,8 +185,12 @@ class Toolchain:
             argv += list_placeholders[text] if text in list_placeholders else [self._format(text, names, limits)]
         return argv
 
-    def env(self, env: Mapping[str, str], names: SourceNames, limits: ResourceLimits) -> dict[str, str]:
-        return {name: self._format(value, names, limits) for name, value in env.items()}
+    def command(
+        self, template: Iterable[str], env: Mapping[str, str], names: SourceNames, limits: ResourceLimits
+    ) -> Command:
+        """A command that sees the tools' directories, with the placeholders in `template` and `env` replaced."""
+        variables = {name: self._format(value, names, limits) for name, value in env.items()}
+        return Command(tuple(self.argv(template, names, limits)), limits, read_only=self.read_only, env=variables)
 
     def _format(self, text: str, names: SourceNames, limits: ResourceLimits) -> str:
         heap_mb = max(_MIN_HEAP_MB, limits.memory_mb - self.spec.non_heap_mb)

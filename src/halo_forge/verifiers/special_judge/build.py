@@ -94,17 +94,10 @@ def start_command(context: JudgeContext, checker: Checker, limits: ResourceLimit
         toolchain = replace(toolchain, spec=replace(spec, flags=(*spec.flags, "-I.")))
     files[names.source] = spec.complete(source).encode("utf-8", "replace")
     if spec.product:  # otherwise the source itself is run
-        compiler = Command(
-            tuple(toolchain.argv(spec.compile, names, limits)),
-            limits,
-            files,
-            read_only=toolchain.read_only,
-            env=toolchain.env(spec.compile_env, names, limits),
-        )
+        compiler = replace(toolchain.command(spec.compile, spec.compile_env, names, limits), files=files)
         data_files = {name: files[name] for name in checker.files if _language_of(name) is None}
         files = {**data_files, **_build(context, compiler, spec.product, repr(toolchain.versions))}
-    argv = tuple(toolchain.argv(spec.run, names, limits))
-    return Command(argv, limits, files, read_only=toolchain.read_only, env=toolchain.env(spec.run_env, names, limits))
+    return replace(toolchain.command(spec.run, spec.run_env, names, limits), files=files)
 
 
 def _language_of(name: str) -> Language | None:
