@@ -39,11 +39,11 @@ class AutoVerifier:
 
     name = AUTO
 
-    def __init__(self, custom: Verifier, by_language: Mapping[Language, Verifier]) -> None:
-        """Combine verifiers; `custom` judges the problems that have their own test command."""
-        self._custom = custom
-        self.by_language = by_language
-        self.languages = frozenset(by_language)
+    def __init__(self, context: JudgeContext) -> None:
+        """Open the default verifier of each language, and the one for problems that have their own test command."""
+        self._custom = VERIFIERS[CUSTOM](context)
+        self.by_language = {language: VERIFIERS[name](context) for language, name in DEFAULT_JUDGES.items()}
+        self.languages = frozenset(self.by_language)
         self.versions: dict[Language, Mapping[str, str]] = {}  # the tool versions of each prepared language
         self._prepare_lock = threading.Lock()
 
@@ -131,13 +131,8 @@ def all_tools() -> InstalledTools:
     return installed_tools(spec for specs in TOOLCHAINS.values() for spec in specs.values())
 
 
-def _auto_verifier(context: JudgeContext) -> AutoVerifier:
-    by_language = {language: VERIFIERS[name](context) for language, name in DEFAULT_JUDGES.items()}
-    return AutoVerifier(VERIFIERS[CUSTOM](context), by_language)
-
-
 VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
-    AUTO: _auto_verifier,
+    AUTO: AutoVerifier,
     CUSTOM: lambda context: CustomVerifier(context, all_tools),
     "python": PythonVerifier,
     **{name: functools.partial(CompiledVerifier, name, specs) for name, specs in TOOLCHAINS.items()},
