@@ -7,23 +7,15 @@ verdict.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from functools import partial
 
 from halo_forge.sandbox.base import Command
 from halo_forge.types import Case, Execution, Problem, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder
 from halo_forge.verifiers.output_comparison import Failure, OutputCheck, judge_cases
-from halo_forge.verifiers.special_judge.build import check_tools
+from halo_forge.verifiers.special_judge.build import prepare as prepare
 from halo_forge.verifiers.special_judge.conventions import SpecialJudge
 from halo_forge.verifiers.special_judge.interaction import interact
-
-
-def prepare(problems: Iterable[Problem]) -> None:
-    """Raise ToolchainError early if a compiler or testlib.h that a checker needs is missing. Builds nothing."""
-    for problem in problems:
-        for checker in filter(None, (problem.checker, problem.interactor)):
-            check_tools(checker)
 
 
 def checker_of(context: JudgeContext, problem: Problem) -> OutputCheck | None:

@@ -13,7 +13,7 @@ import json
 import re
 import tarfile
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from importlib import import_module, resources
 from pathlib import Path
@@ -21,7 +21,7 @@ from pathlib import Path
 from halo_forge._util.cache import cached_directory, evict
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
-from halo_forge.types import Checker, Convention
+from halo_forge.types import Checker, Convention, Problem
 from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.special_judge import testlib
@@ -58,12 +58,14 @@ def _cached_build(cache_key: str) -> _CachedBuild:
     return _CachedBuild()
 
 
-def check_tools(checker: Checker) -> None:
-    """Raise ToolchainError if the compiler or the header that a checker needs is missing."""
-    if (language := _language_of(checker.main)) not in (None, Language.PYTHON):
-        _toolchain(language)
-    if _lacks_testlib(checker):
-        testlib.header()
+def prepare(problems: Iterable[Problem]) -> None:
+    """Raise ToolchainError early if a compiler or testlib.h that a checker needs is missing. Builds nothing."""
+    for problem in problems:
+        for checker in filter(None, (problem.checker, problem.interactor)):
+            if (language := _language_of(checker.main)) not in (None, Language.PYTHON):
+                _toolchain(language)
+            if _lacks_testlib(checker):
+                testlib.header()
 
 
 def start_command(context: JudgeContext, checker: Checker, limits: ResourceLimits) -> Command:
