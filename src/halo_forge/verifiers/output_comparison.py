@@ -93,13 +93,11 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
             equal_words = partial(_equal_words, equal_numbers)
             equal_lines = partial(_equal_with_complex, equal_words)
             return _first_difference("line", _lines(expected_bytes), _lines(actual), equal_lines)
-        case Match.FLOATS:
+        case Match.FLOATS | Match.FRACTIONS:
             near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
+            if comparison.match is Match.FRACTIONS:
+                near = partial(_equal_unless_integers, near)
             return _first_difference("word", expected_bytes.split(), actual.split(), near)
-        case Match.FRACTIONS:
-            near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
-            near_fractions = partial(_equal_unless_integers, near)
-            return _first_difference("word", expected_bytes.split(), actual.split(), near_fractions)
         case Match.DECIMALS:
             near = partial(_equal_decimals, equal)
             return _first_difference("line", _stripped_lines(expected_bytes), _stripped_lines(actual), near)
