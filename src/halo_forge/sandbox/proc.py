@@ -20,6 +20,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from halo_forge.sandbox.zygote.confinement import PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP
+from halo_forge.sandbox.zygote.process_calls import children as children  # a zygote can't import this module
+from halo_forge.sandbox.zygote.process_calls import tree as tree
 
 _TICK_S = 1.0 / os.sysconf("SC_CLK_TCK")
 _PAGE_MB = os.sysconf("SC_PAGE_SIZE") / 2**20
@@ -75,7 +77,7 @@ class TreeMeter:
             shared: processes that also take part, but were started earlier. The CPU time that they had used before
                 their first measurement is not counted.
         """
-        pids = {pid for root in roots for pid in tree(root)}
+        pids = set(tree(*roots))
         for pid in shared:
             pids.add(pid)
             if pid not in self._shared_baseline_s and (current := stat(pid)) is not None:
@@ -164,25 +166,6 @@ def stat(pid: int) -> Stat | None:
         virtual_mb=int(values[20]) / 2**20,
         rss_mb=int(values[21]) * _PAGE_MB,
     )
-
-
-def tree(root: int) -> list[int]:
-    """`root` and all its living descendants."""
-    pids, queue = [], [root]
-    while queue:
-        pid = queue.pop()
-        pids.append(pid)
-        queue += children(pid)
-    return pids
-
-
-def children(pid: int) -> list[int]:
-    """The child processes of `pid`, including zombies."""
-    return [
-        int(child)
-        for task in _list(f"{_PROC}/{pid}/task")
-        for child in read_file(f"{_PROC}/{pid}/task/{task}/children").split()
-    ]
 
 
 def adopted() -> list[int]:

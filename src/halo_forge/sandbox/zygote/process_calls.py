@@ -131,10 +131,15 @@ class ProcessCalls:
         }
 
     def _members(self) -> list[int]:
-        pids = self._root_pids()
-        for pid in pids:  # the list grows during the loop
-            pids += children(pid)
-        return pids
+        return tree(*self._root_pids())
+
+
+def tree(*roots: int) -> list[int]:
+    """These processes and all their living descendants."""
+    pids = list(roots)
+    for pid in pids:  # the list grows during the loop
+        pids += children(pid)
+    return pids
 
 
 def children(pid: int) -> list[int]:
