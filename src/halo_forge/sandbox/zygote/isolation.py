@@ -89,13 +89,6 @@ def filter_argument(program: bytes) -> Any:
     return ctypes.byref(_FilterProgram(len(program) // _INSTRUCTION_BYTES, instructions))
 
 
-def filter_call(program: bytes) -> tuple[Any, ...]:
-    """Arguments for `call` that install a system-call filter; empty if `program` is empty."""
-    if not program:
-        return ()
-    return prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, filter_argument(program), 0, 0
-
-
 def unmap_call(memory: ctypes.Array[Any]) -> tuple[Any, ...]:
     """Arguments for `call` that unmap whole pages of memory."""
     return _libc.munmap, ctypes.c_void_p(ctypes.addressof(memory)), ctypes.sizeof(memory)
@@ -111,14 +104,14 @@ def enter_namespaces(tmp_size: bytes) -> None:
 
 
 def drop_privileges(
-    uid: int | None, outer_ids: tuple[int, int] | None, rlimits: list[tuple[int, int, int]], seccomp: tuple[Any, ...]
+    uid: int | None, outer_ids: tuple[int, int] | None, rlimits: list[tuple[int, int, int]], seccomp: Any
 ) -> None:
     """Drop all privileges permanently.
 
     Args:
         uid: user and group id to switch to, if the sandbox belongs to root.
         outer_ids: user and group id outside the sandbox, if it belongs to an ordinary user.
-        seccomp: see `filter_call`.
+        seccomp: the result of `filter_argument`; ``None`` if this architecture has no filter.
     """
     if outer_ids is not None:
         _enter_user_namespace(*outer_ids)
@@ -131,8 +124,8 @@ def drop_privileges(
         resource.setrlimit(which, (soft, hard))
     call(*DUMPABLE)  # as after execve()
     call(prctl, _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    if seccomp:
-        call(*seccomp)
+    if seccomp is not None:
+        call(prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, seccomp, 0, 0)
 
 
 def _enter_user_namespace(uid: int, gid: int) -> None:

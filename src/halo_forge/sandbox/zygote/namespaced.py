@@ -32,7 +32,7 @@ class NamespacedForker(Forker):
 
     def __init__(self, control: Socket, program: bytes, *, fork_is_init: bool) -> None:
         self._fork_is_init = fork_is_init
-        self._filter = isolation.filter_call(program)
+        self._filter = isolation.filter_argument(program) if program else None
         isolation.empty_bounding_set()
         self._pid_namespace_fd = os.open("/proc/self/ns/pid", os.O_RDONLY)
         self._sockstat_fd = os.open("/proc/self/net/sockstat", os.O_RDONLY)
