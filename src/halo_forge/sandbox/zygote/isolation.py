@@ -21,6 +21,9 @@ import ctypes
 import os
 import resource
 
+# Imported from `_signal`, because the `signal` module would create enums.
+from _signal import SIG_BLOCK, SIG_DFL, SIG_IGN, SIG_UNBLOCK, SIGCHLD  # type: ignore[import-not-found]
+
 TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from typing import Any
@@ -41,13 +44,6 @@ _PR_SET_SECCOMP = 22
 _PR_CAPBSET_DROP = 24
 _PR_SET_NO_NEW_PRIVS = 38
 _SECCOMP_MODE_FILTER = 2
-
-# Defined here because the signal module would create enums.
-_SIG_BLOCK = 0
-_SIG_UNBLOCK = 1
-_SIG_DFL = 0
-_SIG_IGN = 1
-_SIGCHLD = 17
 
 _SIGNAL_SET_BYTES = 128
 _LINUX_CAPABILITY_VERSION_3 = 0x20080522
@@ -70,8 +66,8 @@ _DROP_CAPABILITIES = _libc.capset, _capability_header, (ctypes.c_uint32 * 6)()
 NOT_DUMPABLE = prctl, _PR_SET_DUMPABLE, 0, 0, 0, 0
 DUMPABLE = prctl, _PR_SET_DUMPABLE, 1, 0, 0, 0
 _all_signals = (ctypes.c_ubyte * _SIGNAL_SET_BYTES)(*[0xFF] * _SIGNAL_SET_BYTES)
-BLOCK_SIGNALS = _libc.sigprocmask, _SIG_BLOCK, _all_signals, None
-UNBLOCK_SIGNALS = _libc.sigprocmask, _SIG_UNBLOCK, _all_signals, None
+BLOCK_SIGNALS = _libc.sigprocmask, SIG_BLOCK, _all_signals, None
+UNBLOCK_SIGNALS = _libc.sigprocmask, SIG_UNBLOCK, _all_signals, None
 # The stack of every idle process 1. They can share it because none ever returns.
 _stack = ctypes.create_string_buffer(_STACK_BYTES)
 
@@ -169,10 +165,10 @@ def new_namespace(own_namespace_fd: int, *, fork_is_init: bool) -> int:
     call(_unshare, _CLONE_NEWPID)
     if fork_is_init:
         return 0
-    _libc.signal(_SIGCHLD, _SIG_IGN)  # process 1 inherits this, so that its orphans are reaped
+    _libc.signal(SIGCHLD, SIG_IGN)  # process 1 inherits this, so that its orphans are reaped
     stack_top = ctypes.byref(_stack, _STACK_BYTES - _STACK_ALIGNMENT)  # a stack grows downwards
-    pid: int = _libc.clone(_libc.pause, stack_top, _CLONE_VM | _SIGCHLD, None)  # the new process only runs pause()
-    _libc.signal(_SIGCHLD, _SIG_DFL)
+    pid: int = _libc.clone(_libc.pause, stack_top, _CLONE_VM | SIGCHLD, None)  # the new process only runs pause()
+    _libc.signal(SIGCHLD, SIG_DFL)
     if pid < 0:
         raise OSError(_libc.__errno_location()[0], "clone failed")
     os.setpgid(pid, pid)
