@@ -113,21 +113,18 @@ class BubblewrapSandbox:
                     break
                 except ZygoteFailed:
                     continue
-        with self._reserved_uid() as uid:
-            return self._run_fresh(command, gauge=None, uid=uid)
+        with contextlib.ExitStack() as stack:
+            return self._run_fresh(command, gauge=None, uid=self._reserve_uid(stack))
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """Reserve a user id for commands that each run in a fresh bubblewrap, with `volume` mounted."""
         resources = contextlib.ExitStack()
-        uid = resources.enter_context(self._reserved_uid())
+        uid = self._reserve_uid(resources)
         return VolumeSession(uid, functools.partial(self._run_fresh, uid=uid, volume=volume), resources.close)
 
-    @contextlib.contextmanager
-    def _reserved_uid(self) -> Iterator[int | None]:
-        with contextlib.ExitStack() as stack:
-            with judge_errors():
-                uid = stack.enter_context(self._uid_slots.uid()) if self._uid_slots else None
-            yield uid
+    def _reserve_uid(self, stack: contextlib.ExitStack) -> int | None:
+        with judge_errors():
+            return stack.enter_context(self._uid_slots.uid()) if self._uid_slots else None
 
     def _run_fresh(
         self, command: Command, gauge: Gauge | None, *, uid: int | None, volume: Volume | None = None
@@ -198,7 +195,7 @@ class BubblewrapSandbox:
         """Start a zygote in a sandbox that lets it create namespaces. Code of a sample never runs directly in it."""
         with judge_errors(), contextlib.ExitStack() as stack:
             uids = stack.enter_context(contextlib.ExitStack())
-            uid = uids.enter_context(self._uid_slots.uid()) if self._uid_slots else None
+            uid = self._reserve_uid(uids)
             fds = Descriptors(kind.start, stack)
             argv = [*self._bwrap_arguments(kind.start, fds, uid, trusted=True)]
             for name, directory in kind.own_mounts.items():
