@@ -30,7 +30,7 @@ from halo_forge.sandbox.environment import (
 from halo_forge.sandbox.spawned import become_subreaper
 from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.zygote import confinement
-from halo_forge.sandbox.zygote.host import NoZygotes, ZygoteFailed
+from halo_forge.sandbox.zygote.host import ZygoteFailed
 from halo_forge.sandbox.zygote.job import ZygotePool
 from halo_forge.types import Execution
 
@@ -120,7 +120,8 @@ class ConfinedSandbox:
         """Reserve a user id for commands that run in a zygote of their own, which sees `volume`."""
         resources = contextlib.ExitStack()
         uid = resources.enter_context(self._reserved_uid())
-        zygotes = ZygotePool(lambda kind: self._start_as(contextlib.nullcontext(uid), kind, volume))
+        user = contextlib.nullcontext(uid)
+        zygotes = ZygotePool(lambda kind: start_zygote(kind, self._temporary_directory, user, self.landlock, volume))
         resources.callback(zygotes.close)
         run = functools.partial(self._run_in_session, zygotes)
         return VolumeSession(uid, run, resources.close, functools.partial(_unpack_tree, volume, uid))
@@ -142,13 +143,7 @@ class ConfinedSandbox:
         return self._user_ids.uid() if self._user_ids else contextlib.nullcontext()
 
     def _start_zygote(self, kind: Zygote) -> ConfinedZygote:
-        return self._start_as(self._reserved_uid(), kind)
-
-    def _start_as(
-        self, user: contextlib.AbstractContextManager[int | None], kind: Zygote, volume: Volume | None = None
-    ) -> ConfinedZygote:
-        with convert_errors(OSError, to=NoZygotes):
-            return start_zygote(kind, self._temporary_directory, user, self.landlock, volume)
+        return start_zygote(kind, self._temporary_directory, self._reserved_uid(), self.landlock)
 
     def close(self) -> None:
         """Stop the zygotes, and unlock the user ids."""

@@ -18,12 +18,13 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.closing import on_failure
+from halo_forge.errors import convert_errors
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Volume, Zygote
 from halo_forge.sandbox.confined import calls, mounts
 from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
 from halo_forge.sandbox.environment import PATH, environment, find_tool, input_file
-from halo_forge.sandbox.zygote.host import RunningZygote, spawn_zygote
+from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, spawn_zygote
 from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.sandbox.zygote.view import DEVICE, READ
 
@@ -89,10 +90,9 @@ def start_zygote(
         volume: the directories that its jobs write to, in place of an empty working directory.
 
     Raises:
-        OSError: its files can't be made, or it can't be started.
-        NoZygotes: it does not work.
+        NoZygotes: its files can't be made, it can't be started, or it does not work.
     """
-    with contextlib.ExitStack() as resources:
+    with convert_errors(OSError, to=NoZygotes), contextlib.ExitStack() as resources:
         uid = resources.enter_context(user)
         directory = resources.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files)
