@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 import httpx
 
+from halo_forge._util.closing import on_failure
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line, option_of
 from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.judge.cluster.node import Installation, NodeJob
@@ -77,14 +78,15 @@ class ServerJudge:
     def open(self) -> str:
         """Check that the server can judge this run, and return the tier of its sandbox."""
         response = self._post("/tools", {"languages": sorted(self._cluster.job.languages)})
-        if response.is_error:
-            raise self._close_with_error(f"it refuses: {response.text}")
-        server = response.json()
-        difference = self._cluster.job.installation.difference(Installation(**server["installation"]))
-        if difference is not None:
-            raise self._close_with_error(difference)
-        if (option := _unsupported_option(server["settings"])) is not None:
-            raise self._close_with_error(f"it was started with {option}")
+        with on_failure(self._client.close):
+            if response.is_error:
+                raise ToolchainError(f"it refuses: {response.text}")
+            server = response.json()
+            difference = self._cluster.job.installation.difference(Installation(**server["installation"]))
+            if difference is not None:
+                raise ToolchainError(difference)
+            if (option := _unsupported_option(server["settings"])) is not None:
+                raise ToolchainError(f"it was started with {option}")
         self.cpus = server["workers"]
         return str(server["sandbox"])
 
@@ -128,10 +130,6 @@ class ServerJudge:
         if response.is_server_error and response.status_code != httpx.codes.NOT_IMPLEMENTED:  # 501: it lacks a tool
             raise JudgeLost(f"HTTP {response.status_code}")
         return response
-
-    def _close_with_error(self, why: str) -> ToolchainError:
-        self._client.close()
-        return ToolchainError(why)
 
 
 def _unsupported_option(changed: JSONObject) -> str | None:
