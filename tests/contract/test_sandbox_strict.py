@@ -24,7 +24,7 @@ from support.sandboxes import (
 __all__ = ["other_processes", "shared", "strict"]  # fixtures
 
 
-def test_a_broken_bwrap_is_a_judge_error(tmp_path: Path, strict: Box) -> None:
+def test_a_broken_bwrap_is_a_judge_error(tmp_path: Path, strict: Box, monkeypatch: pytest.MonkeyPatch) -> None:
     no_program = tmp_path / "text"
     no_program.write_text("#!/bin/sh\n")
     fails = tmp_path / "fails"
@@ -32,7 +32,8 @@ def test_a_broken_bwrap_is_a_judge_error(tmp_path: Path, strict: Box) -> None:
     fails.chmod(0o755)
     before = sorted(os.listdir("/proc/self/fd"))
     for program in (tmp_path / "nothing", no_program, tmp_path, fails, Path("/usr/bin/true")):
-        broken = BubblewrapSandbox(program)
+        monkeypatch.setenv("HALO_FORGE_BWRAP", str(program))
+        broken = BubblewrapSandbox()
         with pytest.raises(JudgeError):
             broken.run(Command(argv=("/bin/true",), limits=LIMITS))
         broken.close()

@@ -73,15 +73,13 @@ class BubblewrapSandbox:
 
     tier = Tier.STRICT
 
-    def __init__(self, program: Path | None = None, cancel: threading.Event | None = None) -> None:
-        """Use `program` as bwrap, or by default the one that `find_bwrap` returns.
-
-        Once `cancel` is set, `run` kills the running command and raises `Cancelled`.
+    def __init__(self, cancel: threading.Event | None = None) -> None:
+        """Once `cancel` is set, `run` kills the running command and raises `Cancelled`.
 
         Raises:
             SandboxError: bwrap or another required tool is missing, or no process can be started.
         """
-        self._program = find_bwrap() if program is None else program
+        self._program = find_bwrap()
         self._as_root = os.geteuid() == 0
         for tool in ("prlimit", "setpriv") if self._as_root else ("prlimit",):
             find_tool(tool)
