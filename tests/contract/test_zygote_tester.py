@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections import OrderedDict
 from dataclasses import replace
 
 import pytest
@@ -85,7 +86,8 @@ def test_one_tester_serves_many_samples(both: Both) -> None:
 def test_what_a_suite_left_behind_does_not_ask_the_next_solution(both: Both, monkeypatch: pytest.MonkeyPatch) -> None:
     """Even if it is not seen that there is something."""
     monkeypatch.setattr("halo_forge.verifiers.python.suites.is_repeatable", lambda _: True)
-    compile_suite.cache_clear()
+    monkeypatch.setattr(compile_suite, "_results", OrderedDict())  # an empty cache, for this test alone
+    monkeypatch.setattr(compile_suite, "_total_size", 0)
     first = replace(SUITE, tests=CALLS_LATER, in_process=False)
     second = replace(SUITE, tests="kept = [[n] for n in range(100_000)]\nassert answer([1]) == [1]\n")
     for _ in range(3):
@@ -94,7 +96,6 @@ def test_what_a_suite_left_behind_does_not_ask_the_next_solution(both: Both, mon
             both.forked, second, "import os\ndef answer(x):\n    return x if x == [1] else os._exit(1)\n"
         )
         assert found.outcome is Outcome.ACCEPTED, found.detail
-    compile_suite.cache_clear()
 
 
 def test_a_tester_that_has_grown_is_replaced(both: Both) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from typing import Any, Generic, TypeVar
 
@@ -32,31 +33,24 @@ class LruCache(Generic[Value]):
     ) -> None:
         """`size` computes an entry's size from the arguments of `function`. `max_size` limits the sum of the sizes."""
         self._function, self._size, self._max_size = function, size, max_size
-        self._results: dict[tuple[Any, ...], Value] = {}  # the oldest first
+        self._results: OrderedDict[tuple[Any, ...], Value] = OrderedDict()  # the oldest first
         self._total_size = 0
         self._lock = threading.Lock()
 
     def __call__(self, *arguments: Hashable) -> Value:
         with self._lock:
             if arguments in self._results:
-                self._results[arguments] = result = self._results.pop(arguments)  # makes it the newest
-                return result
+                self._results.move_to_end(arguments)  # makes it the newest
+                return self._results[arguments]
         result = self._function(*arguments)
         with self._lock:
             if arguments not in self._results:
                 self._total_size += self._size(*arguments) + _ENTRY_OVERHEAD
                 while self._results and self._total_size > self._max_size:
-                    oldest = next(iter(self._results))
-                    del self._results[oldest]
+                    oldest, _ = self._results.popitem(last=False)
                     self._total_size -= self._size(*oldest) + _ENTRY_OVERHEAD
                 self._results[arguments] = result
         return result
-
-    def cache_clear(self) -> None:
-        """Forget all results."""
-        with self._lock:
-            self._results.clear()
-            self._total_size = 0
 
 
 __getattr__ = _compat.moved_names(__name__)
