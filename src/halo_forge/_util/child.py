@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from halo_forge._util.closing import Closeable
+from halo_forge._util.closing import Closeable, on_failure
 
 # Ignore signals (a scheduler sends SIGTERM to every process), wait for EOF, sleep $1 seconds, then kill the group.
 _WATCHDOG_SCRIPT = """trap '' HUP INT TERM; read -r _; [ "$1" = 0 ] || sleep "$1"; kill -KILL 0"""
@@ -50,12 +50,8 @@ class Child(Closeable):
         self._watchdog, self._pipe = _start_watchdog(grace_s)
         self._is_closed = False
         options.setdefault("stdin", subprocess.DEVNULL)
-        try:
+        with on_failure(self._release_watchdog), on_failure(self.kill):  # `kill` comes first
             self.process = subprocess.Popen(command, process_group=self._watchdog.pid, **options)
-        except BaseException:
-            self.kill()
-            self._release_watchdog()
-            raise
 
     def kill(self) -> None:
         """Kill the child and everything that it started. Any thread may call this, also after `close`."""
