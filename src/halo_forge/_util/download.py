@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from halo_forge._util.cache import cached_directory
-from halo_forge.errors import UserError, first_line
+from halo_forge.errors import UserError, convert_errors, first_line
 from halo_forge.types.project import is_safe_relative_path
 
 _TIMEOUT_S = 30.0
@@ -62,15 +62,12 @@ def cached_download(kind: str, url: str, sha256: str, on_error: Callable[[str], 
 
 def unpack(archive: bytes, directory: Path) -> None:
     """Extract a tar archive's regular files, without its top-level directory. Raises `TarError` if it is damaged."""
-    try:
-        with tarfile.open(fileobj=io.BytesIO(archive)) as members:
-            for member in members:
-                path = member.name.partition("/")[2]  # project-1.0/src/a.py -> src/a.py
-                if member.isreg() and not member.issparse() and is_safe_relative_path(path):
-                    content = members.extractfile(member)
-                    assert content is not None
-                    (directory / path).parent.mkdir(parents=True, exist_ok=True)
-                    (directory / path).write_bytes(content.read())
-                    (directory / path).chmod(0o755 if member.mode & stat.S_IXUSR else 0o644)
-    except (EOFError, zlib.error) as error:
-        raise tarfile.ReadError(str(error)) from error
+    with convert_errors(EOFError, zlib.error, to=tarfile.ReadError), tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        for member in tar:
+            path = member.name.partition("/")[2]  # project-1.0/src/a.py -> src/a.py
+            if member.isreg() and not member.issparse() and is_safe_relative_path(path):
+                content = tar.extractfile(member)
+                assert content is not None
+                (directory / path).parent.mkdir(parents=True, exist_ok=True)
+                (directory / path).write_bytes(content.read())
+                (directory / path).chmod(0o755 if member.mode & stat.S_IXUSR else 0o644)

@@ -20,7 +20,7 @@ from pydantic import AliasChoices, BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source, open_file, read_records
 from halo_forge._util.truncate import truncate
-from halo_forge.errors import ProblemFileError, closest, quote
+from halo_forge.errors import ProblemFileError, closest, convert_errors, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.code_prompts import (
@@ -141,10 +141,8 @@ def to_problem(record: Record, source: Source) -> Problem:
         raise source.invalid("an answer, not a problem; name a file of problems, each with a 'prompt'", record)
     starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
-    try:
+    with convert_errors(ValueError, to=source.error, prefix=source.at(record)):
         return _problem_of(fields, record, source)
-    except ValueError as error:
-        raise source.invalid(str(error), record) from None
 
 
 def _problem_of(fields: ProblemRecord, record: Record, source: Source) -> Problem:
