@@ -204,12 +204,10 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
         descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     except OSError:
         return None
-    try:
+    with suppress(OSError):  # the lock is taken, or the directory was removed after it was opened
         fcntl.flock(descriptor, (fcntl.LOCK_EX if exclusive else fcntl.LOCK_SH) | fcntl.LOCK_NB)
         if os.path.samestat(os.fstat(descriptor), os.stat(directory)):  # it was not replaced before we had the lock
             return descriptor
-    except OSError:  # the lock is taken, or the directory was removed after it was opened
-        pass
     os.close(descriptor)
     return None
 

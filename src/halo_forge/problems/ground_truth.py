@@ -60,14 +60,11 @@ def ground_truth_of(problem: Problem, limits: Limits) -> str:
         raise NotExpressible("its tests need the repository's directory")
     limits = problem.limits.apply(limits)
     text = json.dumps(_FORMAT_MARKER | _problem_keys(problem, limits))
-    try:
-        keys = {"id": "-", "prompt": "-"} | json.loads(text)
-        is_same = _judges_alike(problem, problem_of_keys(keys, Record(1, keys), Source("row", ProblemFileError)))
-    except ProblemFileError:
-        is_same = False
-    if not is_same:
-        raise NotExpressible("a row has no key for a part of its tests")
-    return text
+    keys = {"id": "-", "prompt": "-"} | json.loads(text)
+    with suppress(ProblemFileError):
+        if _judges_alike(problem, problem_of_keys(keys, Record(1, keys), Source("row", ProblemFileError))):
+            return text
+    raise NotExpressible("a row has no key for a part of its tests")
 
 
 def _problem_keys(problem: Problem, limits: Limits) -> JSONObject:

@@ -12,6 +12,7 @@ import re
 import warnings
 import zlib
 from collections.abc import Mapping
+from contextlib import suppress
 from decimal import Decimal
 from typing import Any
 
@@ -70,12 +71,10 @@ def parse_literal(text: str) -> Any:
         return json.loads(text, parse_int=_integer, strict=False)
     except (ValueError, RecursionError) as error:
         reason = str(error)
-    try:
+    with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
         if len(text) <= _MAX_LITERAL_CHARS:
             with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
                 return ast.literal_eval(text.strip())
-    except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
-        pass
     raise Unreadable(f"are neither JSON nor a Python literal: {reason}")
 
 
