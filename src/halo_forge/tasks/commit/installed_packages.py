@@ -25,7 +25,7 @@ from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.function.origins import CommitOrigin, commit_origin, commit_variables
 from halo_forge.tasks.workspaces import CommandEnvironment, with_tools
 from halo_forge.types import Execution
-from halo_forge.types.project import Commit, Dependencies, Project, Tree
+from halo_forge.types.project import Commit, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
 from halo_forge.verifiers.registry import all_tools
@@ -123,15 +123,6 @@ def _variable_values(commit: Commit) -> dict[str, str]:
         advice = "repeat its data from-repo command on this machine"
         raise JudgeError(f"the tests need the variable {quote(missing[0])}, whose value is not in the set; {advice}")
     return {name: stored_values[name] for name in commit.variables}
-
-
-def setup_project(commit: Commit) -> Project | None:
-    """A project whose ``setup`` compiles the dependencies of a commit's repository; ``None`` if there are none."""
-    command, files = (commit_origin(commit.origin) or CommitOrigin()).setup_for(commit.ecosystems)
-    if not command:
-        return None
-    setup = Dependencies(setup=command, setup_files=tuple(files))
-    return Project(Tree(), editable=(), test="", files=files, dependencies=setup)
 
 
 def commit_of(project: Project) -> Commit:

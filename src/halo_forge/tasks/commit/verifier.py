@@ -8,16 +8,16 @@ from functools import partial
 
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.tasks.commit import inline_tests
-from halo_forge.tasks.commit.installed_packages import CommitEnvironments, commit_of, setup_project
+from halo_forge.tasks.commit.installed_packages import CommitEnvironments, commit_of
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function.origins import commit_origin
+from halo_forge.tasks.function.origins import CommitOrigin, commit_origin
 from halo_forge.tasks.project.applying import Patched
-from halo_forge.tasks.project.command import TestRun, project_command
+from halo_forge.tasks.project.command import TestRun, encode_text, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, results_of, with_current_names
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
 from halo_forge.types import Language, Problem, Sample
-from halo_forge.types.project import Project
+from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.frameworks.reports import Status, TestResult
 
@@ -37,10 +37,13 @@ class CommitVerifier(ProjectVerifier):
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The repository's compiled dependencies, if it has any. Its packages are installed already."""
         project = project_of(problem)
-        if (recipe := setup_project(commit_of(project))) is None:
+        commit = commit_of(project)
+        script, files = (commit_origin(commit.origin) or CommitOrigin()).setup_for(commit.ecosystems)
+        if not script:
             return []
+        tree = Tree({path: encode_text(text) for path, text in files.items()})
         versions = self._versions.get(problem.language, {})
-        return [setup_of(recipe, problem.language, (), versions, partial(self.environments.run, project, ()))]
+        return [setup_of(script, tree, problem.language, (), versions, partial(self.environments.run, project, ()))]
 
     def run_reference(self, problem: Problem, replaced: Mapping[str, str] | None = None) -> TestRun:
         project = project_of(problem)

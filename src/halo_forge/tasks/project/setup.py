@@ -15,10 +15,9 @@ from halo_forge._util.download import unpack
 from halo_forge.errors import last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, short_digest
-from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
 from halo_forge.types import Execution, Language
-from halo_forge.types.project import Project, Tree
+from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import failure
 
 _SCRIPT = """
@@ -33,7 +32,8 @@ _PREBUILT = "prebuilt"
 
 
 def setup_of(
-    project: Project,
+    script: str,
+    tree: Tree,
     language: Language,
     packages: Sequence[Dependency],
     versions: Mapping[str, str],
@@ -42,15 +42,13 @@ def setup_of(
     """The result of a project's ``setup``. Projects share it if they have the same command, files and packages.
 
     Args:
+        script, tree: the command ``setup``, and the files that it reads.
         versions: the versions of the language's tools.
         run: runs a command with these tools and `packages`.
     """
-    declared = project.dependencies
-    assert declared.setup is not None
-    tree = files_of(project, declared.setup_files)
     package_versions = tuple((package.name, package.installed_version()) for package in packages)
-    key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), package_versions)
-    build = partial(_build, declared.setup, tree, run)
+    key = ("setup", script, tree.digest, tuple(sorted(versions.items())), package_versions)
+    build = partial(_build, script, tree, run)
     return Dependency(f"{language} setup {short_digest(key)}", key, build, variable="PREBUILT", entry=_PREBUILT)
 
 

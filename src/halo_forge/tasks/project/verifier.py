@@ -26,7 +26,7 @@ from halo_forge.tasks.dependencies import packages_of, store
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
 from halo_forge.tasks.project import forgery, own_tests
-from halo_forge.tasks.project.applying import Patched, apply_patch
+from halo_forge.tasks.project.applying import Patched, apply_patch, files_of
 from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
 from halo_forge.tasks.project.setup import setup_of
@@ -178,7 +178,8 @@ class ProjectVerifier:
             return packages
         versions = self._versions.get(problem.language, {})
         run = partial(self._run_with_tools, dependencies=packages)
-        return [*packages, setup_of(project, problem.language, packages, versions, run)]
+        tree = files_of(project, project.dependencies.setup_files)
+        return [*packages, setup_of(project.dependencies.setup, tree, problem.language, packages, versions, run)]
 
     def _cache_key(self, problem: Problem) -> str:
         """The cache key for the reference solution's result: everything that this result depends on."""
