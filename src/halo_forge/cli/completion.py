@@ -2,6 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from pkgutil import resolve_name
+
+
+def _names_in(constant: str) -> Callable[[], list[str]]:
+    """A function that offers the names in a constant, which is given as ``MODULE:NAME``."""
+    return lambda: list(resolve_name(constant))
+
+
+models = _names_in("halo_forge.models.built_in:MODELS")
+protocols = _names_in("halo_forge.answers.protocols:PROTOCOLS")
+reasoning_efforts = _names_in("halo_forge.models.base:REASONING_EFFORTS")
+sandboxes = _names_in("halo_forge.sandbox.base:SANDBOX_NAMES")
+trackers = _names_in("halo_forge.report.tracking.base:TRACKERS")
+
 
 def problem_sets() -> list[str]:
     """The names of the built-in problem sets and of those on the hub. If none matches, the shell offers files."""
@@ -9,12 +24,6 @@ def problem_sets() -> list[str]:
     from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 
     return [*problem_set_names(), *BENCHMARKS, *DATA_SETS]
-
-
-def models() -> list[str]:
-    from halo_forge.models.built_in import MODELS
-
-    return list(MODELS)
 
 
 def engines() -> list[str]:
@@ -29,34 +38,10 @@ def agent_programs() -> list[str]:
     return shipped_programs()
 
 
-def protocols() -> list[str]:
-    from halo_forge.answers.protocols import PROTOCOLS
-
-    return list(PROTOCOLS)
-
-
-def reasoning_efforts() -> list[str]:
-    from halo_forge.models.base import REASONING_EFFORTS
-
-    return list(REASONING_EFFORTS)
-
-
 def verifiers() -> list[str]:
     from halo_forge.verifiers.registry import verifier_names
 
     return verifier_names()
-
-
-def sandboxes() -> list[str]:
-    from halo_forge.sandbox.base import SANDBOX_NAMES
-
-    return list(SANDBOX_NAMES)
-
-
-def trackers() -> list[str]:
-    from halo_forge.report.tracking.base import TRACKERS
-
-    return list(TRACKERS)
 
 
 def gates() -> list[str]:
