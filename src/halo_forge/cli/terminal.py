@@ -17,15 +17,20 @@ from types import FrameType
 from typing import TypeVar, TypeVarTuple
 
 from rich.console import Console
+from rich.text import Text
 
 from halo_forge.cli import STOPPED
 from halo_forge.report.console import TextConsole, next_step, wrapped
+from halo_forge.report.plan_text import full_text, to_json
 from halo_forge.report.progress import Display
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener
+from halo_forge.types.plan import DryRun
 
 _STDERR = 2
+_DRY_RUN_LAST_LINE = "dry run: nothing was generated or stored; leave --dry-run out to start"
+_PLAN_INDENT = " " * 14  # of the texts beside the plan's labels
 _Arguments = TypeVarTuple("_Arguments")
 _Value = TypeVar("_Value")
 
@@ -73,6 +78,15 @@ def print_document(text: str) -> None:
     else:
         file.write(text)
     file.flush()
+
+
+def print_plan(plan: DryRun, *, as_json: bool) -> int:
+    """Print the plan of ``--dry-run``, and return the exit status."""
+    console = print_json(to_json(plan)) if as_json else out()
+    text = Text(wrapped(f"\n{full_text(plan)}\n\n{_DRY_RUN_LAST_LINE}", console, _PLAN_INDENT))
+    text.highlight_regex(r"(?m)^  WARNING", "bold red")
+    console.print(text, soft_wrap=True)
+    return 0
 
 
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}

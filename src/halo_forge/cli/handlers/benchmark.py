@@ -8,8 +8,7 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
-from halo_forge.cli.handlers.dry_run import print_plan
-from halo_forge.cli.terminal import changed_command, err, out, program, stoppable, suggest
+from halo_forge.cli.terminal import changed_command, err, out, print_plan, program, stoppable, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.errors import JudgedDifferently
 from halo_forge.report.progress import Display
@@ -52,7 +51,7 @@ def merge_results(options: MergeOptions) -> int:
 def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
     as_json = options.as_json or spec.output == "-"
     if options.dry_run:
-        return print_plan(partial(dry_run, spec), as_json=as_json)
+        return print_plan(with_progress(dry_run, spec), as_json=as_json)
     show = partial(_print_result, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
     with stoppable() as cancel, Display(err(), show) as display:
         return _exit_status(execute(spec, display, cancel))

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import shlex
-from functools import partial
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import DecideOptions
-from halo_forge.cli.handlers.dry_run import print_plan
-from halo_forge.cli.terminal import out, print_json, program, suggest, with_progress
+from halo_forge.cli.terminal import out, print_json, print_plan, program, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.decision_text import render, to_json
 from halo_forge.runs.experiments.decide import DECISION_FILE, decide, plan_decision
@@ -18,7 +16,8 @@ from halo_forge.runs.experiments.decide_settings import DecideSettings
 def decide_between(options: DecideOptions) -> int:
     settings = DecideSettings(**given_options(options, DecideSettings.model_fields))
     if options.dry_run:
-        return print_plan(partial(plan_decision, options.model, options.prompts, settings), as_json=options.as_json)
+        plan = with_progress(plan_decision, options.model, options.prompts, settings)
+        return print_plan(plan, as_json=options.as_json)
     decision = with_progress(decide, options.model, options.prompts, settings)
     console = print_json(to_json(decision)) if options.as_json else out()
     paths = [decision.baseline.path, decision.candidate.path]

@@ -8,9 +8,8 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
-from halo_forge.cli.handlers.dry_run import print_plan
 from halo_forge.cli.printing import note_sampled_gain, print_comparison
-from halo_forge.cli.terminal import err, out, with_progress
+from halo_forge.cli.terminal import err, out, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve
@@ -23,7 +22,7 @@ def measure_suite(options: SuiteOptions) -> int:
     suite = read_suite(options.file).with_outputs(options.output, options.html)
     suite = replace(suite, fresh=options.fresh, rejudge=options.rejudge)
     if options.dry_run:
-        return print_plan(partial(plan_suite, suite), as_json=options.as_json)
+        return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
     suite_result = with_progress(partial(run_suite, suite))
     print_comparison(suite_result.table, "json" if options.as_json else "table")
     console = err() if options.as_json else out()
@@ -38,7 +37,7 @@ def measure_folder(options: CheckpointsOptions) -> int:
     suite = replace(suite, fresh=options.fresh, rejudge=options.rejudge)
     if options.dry_run:
         with_page = suite.with_outputs(None, options.html)
-        return print_plan(partial(plan_suite, with_page), as_json=options.as_json)
+        return print_plan(with_progress(plan_suite, with_page), as_json=options.as_json)
 
     curve, failures = with_progress(measure_curve, suite, options.html)
     print_comparison(curve, "json" if options.as_json else "table")

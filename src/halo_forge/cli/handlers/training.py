@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection
-from functools import partial
 from typing import Any
 
 from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
-from halo_forge.cli.handlers.dry_run import print_plan
-from halo_forge.cli.terminal import out, print_json, program, with_progress
+from halo_forge.cli.terminal import out, print_json, print_plan, program, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.report.raft_text import render
 from halo_forge.runs.experiments.suite_file import read_settings
@@ -30,7 +28,7 @@ def run_raft(options: RaftOptions) -> None:
     spec_type = FullSpec if isinstance(options, FullOptions) else RaftSpec
     spec = spec_type(**_settings(options, spec_type.model_fields))
     if isinstance(options, FullOptions) and options.dry_run:
-        print_plan(partial(dry_run, spec), as_json=options.as_json)
+        print_plan(with_progress(dry_run, spec), as_json=options.as_json)
         return
     result = with_progress(execute, spec)
     console = print_json(result.summary) if options.as_json else out()
