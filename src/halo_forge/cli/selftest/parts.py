@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
@@ -78,14 +78,12 @@ class SelfTest:
     has_gpu: bool
     listener: Listener
     cancel: threading.Event
-    _weights: model.Weights = field(default_factory=model.random_weights)
     _gpu_bytes_before: int | None = field(default_factory=lambda: _gpu_bytes())
     _leftovers: list[str] = field(default_factory=list)  # messages about leaked processes and GPU memory
-    _match_counts: dict[tuple[str, str], int] = field(default_factory=dict)  # a cache, by prompt and answer
     _used_gpu: bool = False  # in the current check
 
     def __post_init__(self) -> None:
-        model.write_models(self._weights, self.folder)
+        model.write_models(model.random_weights(), self.folder)
 
     def run_check(self, part: str, check: Callable[[], str]) -> Check:
         """Call `check`, which returns a description of what it observed or raises `_CheckFailed`."""
@@ -106,7 +104,7 @@ class SelfTest:
         prompts = (*PROMPTS, *LONG_PROMPTS)
         generated = self._generate(self.folder / ("tiny.gguf" if engine in GGUF_ENGINES else "tiny"), engine, prompts)
         matches_by_length = {
-            len(prompt): self._count_matching_tokens(prompt, text)
+            len(prompt): _count_matching_tokens(prompt, text)
             for prompt, text in zip(prompts, generated.texts, strict=True)
         }
         counts = f"{sum(matches_by_length.values())} of {ANSWER_TOKENS * len(prompts)} tokens agree with numpy"
@@ -119,15 +117,6 @@ class SelfTest:
         raise _CheckFailed(
             f"{prefix}wrong after prompts of {', '.join(map(str, bad_lengths))} tokens: {counts}; {where}"
         )
-
-    def _count_matching_tokens(self, prompt: str, text: str) -> int:
-        """How many tokens of an answer are numpy's top token, within `_LOGIT_TOLERANCE`."""
-        if (prompt, text) not in self._match_counts:  # most engines generate the same text
-            answer = text.encode()[:ANSWER_TOKENS]
-            rows = model.logits(self._weights, [*prompt.encode(), *answer])[len(prompt) - 1 :]
-            gaps = (row.max() - row[token] for row, token in zip(rows, answer, strict=False))
-            self._match_counts[prompt, text] = sum(bool(gap <= _LOGIT_TOLERANCE) for gap in gaps)
-        return self._match_counts[prompt, text]
 
     def _generate(self, path: Path, engine: str, prompts: Sequence[str]) -> Generated:
         lines: list[str] = []
@@ -220,6 +209,15 @@ class SelfTest:
             raise _CheckFailed("; ".join(self._leftovers))
         memory = "" if self._gpu_bytes_before is None else ", and the GPU had its memory back"
         return f"after each part, its processes had ended{memory}"
+
+
+@cache  # most engines generate the same text
+def _count_matching_tokens(prompt: str, text: str) -> int:
+    """How many tokens of an answer are numpy's top token, within `_LOGIT_TOLERANCE`."""
+    answer = text.encode()[:ANSWER_TOKENS]
+    rows = model.logits(model.random_weights(), [*prompt.encode(), *answer])[len(prompt) - 1 :]
+    gaps = (row.max() - row[token] for row, token in zip(rows, answer, strict=False))
+    return sum(bool(gap <= _LOGIT_TOLERANCE) for gap in gaps)
 
 
 def _skip_reason(engine: str, has_gpu: bool) -> str | None:
