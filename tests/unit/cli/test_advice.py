@@ -32,6 +32,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_an_exports_check_names_the_command_that_has_the_advised_prompt_style(
     option: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    write_problems("abcdefghijklmnopqrst")  # the check refuses a set that is too small for a decision
     caveats = [Caveat("other", "many answers are empty", f"give {option}")]
     comparison = side_by_side([result(name, [(1, 0)] * 20).with_caveats(caveats) for name in "ab"])
     look = Look(20, 1, 0.05)
