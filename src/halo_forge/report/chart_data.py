@@ -25,19 +25,6 @@ class Curve:
     points: Mapping[int, Estimate]
 
 
-@dataclass(frozen=True, slots=True)
-class OutcomeCounts:
-    """Samples of one result by outcome, in the order of `Outcome`. Outcomes without samples are left out."""
-
-    name: str
-    counts: Mapping[Outcome, int]
-
-    @property
-    def total(self) -> int:
-        """All samples, including those that could not be judged."""
-        return sum(self.counts.values())
-
-
 def curves(comparison: Comparison) -> list[Curve]:
     """A pass@k curve for each result, over the problems that all results share.
 
@@ -61,13 +48,16 @@ def curves(comparison: Comparison) -> list[Curve]:
     return all_curves
 
 
-def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> list[OutcomeCounts]:
-    """The outcomes of each result that has any: as it states them, or else counted from its entry in `evidences`."""
-    bars = []
+def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> dict[str, Counter[Outcome]]:
+    """The samples by outcome, in the order of `Outcome`, by the name of each result that has any.
+
+    They are as the result states them, or else counted from its entry in `evidences`.
+    """
+    bars = {}
     for result, evidence in zip(results, evidences, strict=True):
         counts_by_name = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
         if counts := {outcome: n for outcome in Outcome if (n := counts_by_name.get(outcome.value, 0))}:
-            bars.append(OutcomeCounts(result.name, counts))
+            bars[result.name] = Counter(counts)
     return bars
 
 

@@ -9,7 +9,8 @@ import io
 import re
 import textwrap
 import warnings
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,7 +19,7 @@ from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.resources import TradeOff
 from halo_forge.errors import UserError, pip_install
 from halo_forge.models.packages import not_installed
-from halo_forge.report.chart_data import Curve, OutcomeCounts, curves, outcome_bars, results_by_model
+from halo_forge.report.chart_data import Curve, curves, outcome_bars, results_by_model
 from halo_forge.report.resource_text import score_title
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.store.ownership import head_matches
@@ -177,16 +178,16 @@ def _trade_off_figure(trade_off: TradeOff, names: Sequence[str], score: str) -> 
     return figure
 
 
-def _outcome_figure(bars: Sequence[OutcomeCounts]) -> Figure:
+def _outcome_figure(bars: Mapping[str, Counter[Outcome]]) -> Figure:
     figure, axes = _new_figure(0.9 + 0.42 * len(bars))
     left = [0.0] * len(bars)
     for outcome, colour in _OUTCOME_COLOURS.items():
-        shares = [100 * bar.counts.get(outcome, 0) / bar.total for bar in bars]
+        shares = [100 * counts[outcome] / counts.total() for counts in bars.values()]
         if any(shares):
             positions = range(len(bars))
             axes.barh(positions, shares, left=left, color=colour, height=0.62, label=outcome.value.replace("_", " "))
             left = [a + b for a, b in zip(left, shares, strict=True)]
-    axes.set_yticks(range(len(bars)), [_wrap_label(bar.name) for bar in bars])
+    axes.set_yticks(range(len(bars)), [_wrap_label(name) for name in bars])
     axes.invert_yaxis()
     axes.set_xlim(0, 100)
     axes.set_xlabel("samples (%)")

@@ -153,11 +153,12 @@ def test_a_result_with_totals_only_has_the_points_that_it_states() -> None:
 def test_charts_are_well_formed_and_inside_their_frame() -> None:
     several = build_comparison([result(str(i), PAIRS) for i in range(10)], "0", (1,))
     single = build_comparison([result("a", [(1, 1), (1, 0)]), result("b", [(1, 0), (1, 0)])], "a", (1,))
-    (found,) = outcome_bars([one().rows[0].result], [evidence("x", "y")])
+    bars = outcome_bars([one().rows[0].result], [evidence("x", "y")])
+    assert len(bars) == 1
     for chart in (
         pass_at_k_chart(curves(several)),
         pass_at_k_chart(curves(single)),
-        outcome_chart([found]),
+        outcome_chart(bars),
         line_chart("t", {"a": [(0, 0), (1, 0)], "b": [(0, 1e9), *((x, 3) for x in range(1, 5))]}, "x"),
         line_chart("t", {"a": [(0, 1e-9), *((x * 1e-9, 0) for x in range(1, 5))]}, "x"),
     ):
@@ -180,11 +181,9 @@ def test_samples_and_outcomes_come_first_and_a_chart_needs_some_points(samples: 
 
 def test_outcomes_are_what_the_result_states_or_what_its_samples_have() -> None:
     stated = changed(result("a", PAIRS), outcomes={"accepted": 3, "time_limit": 2, "odd": 7})
-    (found,) = outcome_bars([stated], [ResultEvidence()])
-    assert dict(found.counts) == {Outcome.ACCEPTED: 3, Outcome.TIME_LIMIT: 2}
-    (counted,) = outcome_bars([result("a", PAIRS)], [evidence("x", "y")])
-    assert dict(counted.counts) == {Outcome.WRONG_ANSWER: 2}
-    assert outcome_bars([result("a", PAIRS)], [ResultEvidence()]) == []
+    assert outcome_bars([stated], [ResultEvidence()]) == {"a": {Outcome.ACCEPTED: 3, Outcome.TIME_LIMIT: 2}}
+    assert outcome_bars([result("a", PAIRS)], [evidence("x", "y")]) == {"a": {Outcome.WRONG_ANSWER: 2}}
+    assert outcome_bars([result("a", PAIRS)], [ResultEvidence()]) == {}
 
 
 def test_what_makes_the_numbers_doubtful_is_in_red() -> None:

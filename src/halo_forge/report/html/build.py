@@ -311,11 +311,11 @@ def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
     bars = outcome_bars(results, evidences)
     if not bars:
         return None
-    present = {o: o.value.replace("_", " ") for o in Outcome if any(o in bar.counts for bar in bars)}
+    present = {o: o.value.replace("_", " ") for o in Outcome if any(o in counts for counts in bars.values())}
     table: list[dict[str, str | Cell]] = []
-    for bar in bars:
-        counts = {name: bar.counts.get(outcome, 0) for outcome, name in present.items()}
-        table.append({"": bar.name, **{name: Cell(f"{n:,}", f"{n / bar.total:.1%}") for name, n in counts.items()}})
+    for name, counts in bars.items():
+        cells = {title: Cell(f"{counts[o]:,}", f"{counts[o] / counts.total():.1%}") for o, title in present.items()}
+        table.append({"": name, **cells})
     has_tries = any(count.tries for result in results for count in (first_try(result).problems or {}).values())
     return Section(
         "outcomes",

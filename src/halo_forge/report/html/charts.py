@@ -8,6 +8,7 @@ A table beside each chart has the same data.
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
@@ -15,12 +16,12 @@ from itertools import pairwise
 from markupsafe import Markup
 
 from halo_forge.comparison.resources import TradeOff
-from halo_forge.report.chart_data import Curve, OutcomeCounts
+from halo_forge.report.chart_data import Curve
 from halo_forge.report.html.parts import element, points
 from halo_forge.report.numbers import format_interval, format_percent
 from halo_forge.report.resource_text import format_amount
 from halo_forge.report.terminal import OUTCOME_MEANINGS
-from halo_forge.types import Estimate
+from halo_forge.types import Estimate, Outcome
 
 MIN_POINTS = 5  # with fewer points than this, a table says the same in less space
 _WIDTH, _HEIGHT = 480, 300
@@ -105,18 +106,18 @@ def _dot(x: float, frame: _Frame, estimate: Estimate, name: str, style: str) -> 
     return element("circle", element("title", label_text), cx=x, cy=y, r=3.2, class_=f"dot {style}")
 
 
-def outcome_chart(bars: Sequence[OutcomeCounts]) -> Markup:
+def outcome_chart(bars: Mapping[str, Counter[Outcome]]) -> Markup:
     """A bar for each result, divided by outcome."""
     body: list[Markup] = []
-    for number, bar in enumerate(bars):
+    for number, (name, counts) in enumerate(bars.items()):
         top, x = number * _BAR_ROW_HEIGHT, 0.0
-        name = bar.name if len(bar.name) <= _LONGEST_LABEL else f"{bar.name[: _LONGEST_LABEL - 1]}…"
-        body.append(_text(0, top + 14, name, "label"))
-        body.append(_text(_WIDTH, top + 14, f"{bar.total:,} samples", "tick", "end"))
-        for outcome, count in bar.counts.items():
-            width = _WIDTH * count / bar.total
-            share = count / bar.total
-            tooltip = f"{bar.name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {bar.total:,} ({share:.1%})"
+        label = name if len(name) <= _LONGEST_LABEL else f"{name[: _LONGEST_LABEL - 1]}…"
+        body.append(_text(0, top + 14, label, "label"))
+        body.append(_text(_WIDTH, top + 14, f"{counts.total():,} samples", "tick", "end"))
+        for outcome, count in counts.items():
+            width = _WIDTH * count / counts.total()
+            share = count / counts.total()
+            tooltip = f"{name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {counts.total():,} ({share:.1%})"
             title = element("title", tooltip)
             style = f"seg o-{outcome.value}"
             body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR_HEIGHT, class_=style))
