@@ -10,7 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from halo_forge.results.hardware.probes import nvml_gpus
+from halo_forge.results.hardware.probes import nvidia_gpus
 from halo_forge.results.hardware.sampler import Collector, HostReading
 from halo_forge.results.hardware.session import Device, DeviceInfo, DeviceKind, EnergySource, Reading, Session, Slice
 
@@ -63,7 +63,7 @@ class Recording:
 
     def collector(self, missing: dict[DeviceKind, str] | None = None) -> Collector:
         """Something that looks at it."""
-        return Collector(nvml_gpus(self), quiet_host, missing or {DeviceKind.CPU: "no RAPL in the recording"})
+        return Collector(nvidia_gpus(self), quiet_host, missing or {DeviceKind.CPU: "no RAPL in the recording"})
 
     def played(self, shift: Callable[[float], float] = lambda t: BEGAN + t) -> Session:
         """The session that comes of it."""

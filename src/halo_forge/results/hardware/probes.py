@@ -181,13 +181,9 @@ def _number(path: Path) -> int:
     return int(path.read_text())
 
 
-def nvidia_gpus() -> Sequence[Device]:
-    """The NVIDIA GPUs of this machine; see `nvml_gpus`."""
-    return nvml_gpus(importlib.import_module("pynvml"))
-
-
-def nvml_gpus(nvml: Any) -> Sequence[Device]:
-    """The GPUs that `nvml` reports. It is a module with NVML's functions by their own names, such as ``pynvml``."""
+def nvidia_gpus(nvml: Any = None) -> Sequence[Device]:
+    """The GPUs that `nvml` reports. It is a module with NVML's functions by their own names; by default ``pynvml``."""
+    nvml = nvml or importlib.import_module("pynvml")
     try:
         nvml.nvmlInit()
         count = nvml.nvmlDeviceGetCount()

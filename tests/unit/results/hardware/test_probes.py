@@ -14,7 +14,7 @@ import pytest
 
 from halo_forge.results.hardware.devices import energy_source
 from halo_forge.results.hardware.figures import summarize_hardware
-from halo_forge.results.hardware.probes import Smi, amd_gpus, cpu_packages, find_smi, nvml_gpus, smi_at
+from halo_forge.results.hardware.probes import Smi, amd_gpus, cpu_packages, find_smi, nvidia_gpus, smi_at
 from halo_forge.results.hardware.sampler import Collector, find_devices
 from halo_forge.results.hardware.session import DeviceKind, EnergySource, NoDevices
 from halo_forge.store import PhaseSpans
@@ -213,7 +213,7 @@ def test_amdsmi_that_is_not_there_is_no_fault() -> None:
 
 def test_nvml_reading() -> None:
     recording, _ = Recording.of("two_gpus.jsonl")
-    first, second = nvml_gpus(recording)
+    first, second = nvidia_gpus(recording)
     reading = first.read()
     assert (reading.energy_j, reading.power_w) == (pytest.approx(9_123_456.789), 20.0)
     assert second.read().energy_j is None
@@ -227,9 +227,9 @@ def test_nvml_without_a_driver_or_a_gpu() -> None:
             raise RuntimeError("Driver Not Loaded")
 
     with pytest.raises(NoDevices, match="Driver Not Loaded"):
-        nvml_gpus(NoDriver([], []))
+        nvidia_gpus(NoDriver([], []))
     with pytest.raises(NoDevices, match="no GPU"):
-        nvml_gpus(Recording([], []))
+        nvidia_gpus(Recording([], []))
 
 
 def test_nvml_gpu_that_is_lost_from_the_start() -> None:
@@ -259,7 +259,7 @@ def test_nvml_gpu_that_is_lost_from_the_start() -> None:
 )
 def test_an_impossible_value_is_unknown_and_the_others_stay(function: str, answer: Any, unknown: str) -> None:
     recording, _ = Recording.of("two_gpus.jsonl")
-    gpu = nvml_gpus(recording)[0]
+    gpu = nvidia_gpus(recording)[0]
     before = gpu.read()
     recording.moments[0]["gpus"][0][function] = answer
     after = gpu.read()
@@ -277,7 +277,7 @@ def test_a_gpu_without_a_readable_name_and_the_old_temperature_call_is_measured(
         "nvmlDeviceGetTemperature": {"error": "Function Not Found"},
         "nvmlDeviceGetTemperatureV": 51,
     }
-    gpu = nvml_gpus(Nameless(recording.names, recording.moments))[0]
+    gpu = nvidia_gpus(Nameless(recording.names, recording.moments))[0]
     assert (gpu.info.id, gpu.info.name) == ("GPU-0", "NVIDIA GPU 0")
     assert (gpu.read().power_w, gpu.read().temperature_c) == (20.0, 51.0)
 
