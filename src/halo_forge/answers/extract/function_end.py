@@ -82,6 +82,7 @@ class FunctionEnd:
             return None
         if "{" in text[:end] and _indent(line) > self._deepest_closing_indent(text):
             return None
+        end += text.startswith(";", end)  # a struct or a closure needs it
         return None if self._problem_needs_more or self._may_use_later_code(masked[:end]) else text[:end]
 
     def _deepest_closing_indent(self, text: str) -> int:

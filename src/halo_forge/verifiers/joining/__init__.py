@@ -24,12 +24,14 @@ from dataclasses import dataclass, field, replace
 from itertools import chain, filterfalse, pairwise
 from pathlib import PurePosixPath
 
+from halo_forge._util.text import end_of_brackets
 from halo_forge.types import Problem, Sample, SampleForm
 from halo_forge.verifiers.joining.braces import C_FAMILY, Lexer
 from halo_forge.verifiers.joining.declarations import declarations, dependencies, identifiers, is_main
 
 REPORT = "report.xml"  # also for other formats, because GoogleTest insists on the extension
 _IMPORT = re.compile(r"\s*(?:#\s*include|import|use|using)\b")
+_TYPE_OR_VALUE = re.compile(r"(?:\b(?:struct|class|union|enum)\b[^(;}]*+|=[^;}]*+)\Z")  # "class A", "$f = function ()"
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +134,7 @@ class ProgramParts:
             function = text + "\n}" if closed_by_tests else text
             return function, f"\n{lexer.class_end}" * outer_count
 
+        end = _end_of_statement(lexer.mask_literals(text), end, lexer.mask_literals(blocks[-1]))
         ends = [end]  # the end of the function, of each block around it from the innermost outwards, and of the file
         for depth in reversed(range(-1, outer_count)):  # a block that is never closed ends with the text
             ends.append(lexer.end_of_block(text, ends[-1], depth) or len(text))
@@ -198,6 +201,16 @@ def _enclosing_blocks(prompt: str, lexer: Lexer) -> list[str]:
     """The text before each brace that a prompt leaves open: ``class A { int f() {`` gives ``class A``, ``int f()``."""
     braces = lexer.open_braces(prompt)
     return [prompt[start:end] for start, end in zip([0, *(offset + 1 for offset in braces)], braces, strict=False)]
+
+
+def _end_of_statement(code: str, brace: int, header: str) -> int:
+    """The position of a block's last character. A closure or a class may need ``);`` or ``;`` after its `brace`."""
+    end = brace + 1
+    if (open_count := header.count("(") - header.count(")")) > 0:
+        end = end_of_brackets(code, "()", end, open_count) or end
+    elif not _TYPE_OR_VALUE.search(header):
+        return brace
+    return end if code.startswith(";", end) else end - 1
 
 
 def split_tests(tests: str) -> tuple[bool, str]:
