@@ -18,10 +18,11 @@ from halo_forge.errors import UserError
 from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
+from halo_forge.problems.code_prompts import language_of_code
 from halo_forge.runs.identity import FORMAT, Hashes, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
-from halo_forge.types import JSONObject, Language, Problem
+from halo_forge.types import JSONObject, Language, Problem, TestStyle
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,22 +59,19 @@ def earlier_problems(
     if not stored or stored.get("format") == FORMAT:
         return None
     if "format" in stored:  # the first format has no number, and one hash for all problems
-        return _match_each_hash(problems, stored)
+        return _match_each_hash(problems, stored, spec.verifier)
     return _match_set_hash(files, as_object(stored.get("problems")), problems, spec)
 
 
-def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblems:
+def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) -> EarlierProblems:
     """Recognise each problem by the stored hash of its prompt."""
     hashes, prompts = stored_hashes(stored)["hashes"], stored_hashes(stored)["prompts"]
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items() if old_id in prompts}
-    # Sampling settings were overlooked only in a spreadsheet's columns, and only up to format 2.
-    is_spreadsheet = problems.source.lower().removesuffix(".gz").endswith((".csv", ".tsv", ".xlsx"))
-    overlooked_sampling = is_spreadsheet and stored["format"] == 2
 
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)
-        variants = _earlier_variants(replace(problem, id=old_id), overlooked_sampling=overlooked_sampling)
+        variants = _earlier_variants(replace(problem, id=old_id), stored, problems.source, verifier)
         if old_id in prompts and prompts[old_id] in map(prompt_hash, variants):
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
@@ -86,21 +84,27 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject) -> EarlierProblem
     return EarlierProblems(migrated_hashes, renamed, are_corrected)
 
 
-def _earlier_variants(problem: Problem, *, overlooked_sampling: bool) -> Iterator[Problem]:
-    """Yield the problem, and each variant that an earlier version may have read from the same record.
+def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifier: str) -> Iterator[Problem]:
+    """Yield the problem, and each variant that the version which wrote `stored` may have read from the same record.
 
-    Only the fields that `prompt_hash` covers matter, so a variant needs no tests.
+    Any other difference is the user's change. Only the fields that `prompt_hash` covers matter.
     """
-    if problem.language_is_inferred:  # earlier versions took no language from the prompt or the verifier
+    yield problem
+    has_default_language = problem.language_is_inferred and verifier == stored.get("verifier")
+    if stored["format"] in (2, 3, 4):  # these overlooked a suffix, and the language that a prompt's code shows
+        is_untested_code = problem.prompt_seems_code and problem.test_style is TestStyle.COMPILE
+        has_default_language |= is_untested_code or language_of_code(problem.prompt, {}) is problem.language
+        if problem.suffix is not None:
+            problem = replace(problem, suffix=None, prompt_is_code=False)
+    if has_default_language:  # earlier versions took no language from the prompt
         yield replace(problem, language=Language.CPP if problem.tests is None else Language.PYTHON)
 
     # In the cells of a table, they kept carriage returns and the space after a comma.
+    is_spreadsheet = source.lower().removesuffix(".gz").endswith((".csv", ".tsv", ".xlsx"))
     for prompt in dict.fromkeys((problem.prompt, problem.prompt.replace("\n", "\r\n"), f" {problem.prompt}")):
         yield replace(problem, prompt=prompt)
-        for language in (problem.language, Language.CPP):  # the default, if they overlooked a column `Language`
-            bare = Problem(problem.id, prompt, language)  # if they overlooked the record's other columns
-            # Unless that version could overlook sampling settings, new ones are the user's change.
-            yield bare if overlooked_sampling else replace(bare, stop=problem.stop, sampling=problem.sampling)
+        if is_spreadsheet and stored["format"] == 2:  # it overlooked columns with other spellings, such as `Language`
+            yield from (Problem(problem.id, prompt, language) for language in (problem.language, Language.CPP))
 
 
 def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:

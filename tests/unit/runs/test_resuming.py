@@ -27,6 +27,7 @@ from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
 A, B = Problem("a", "One.\nTwo.", Language.BASH, tests="x"), Problem("b", "Other.", Language.BASH)
+CPP = Problem("a", "Say ok.", Language.CPP)
 MODEL = {"name": "m", "engine": "llamacpp", "engine_version": "1", "sha256": "abc"}
 FILES = RunFiles.of(Path("r.json"))
 
@@ -141,19 +142,52 @@ def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, i
 
 
 @pytest.mark.parametrize(("stored_format", "source"), [(2, "p.jsonl"), (5, "p.jsonl"), (5, "p.csv")])
-@pytest.mark.parametrize("change", [{"stop": ("x",)}, {"sampling": SamplingOverrides(temperature=0.1)}])
-def test_new_sampling_settings_of_a_problem_are_no_misreading(
-    change: dict[str, Any], stored_format: int, source: str
-) -> None:
-    store_run(identity_of(problem_set(A)) | {"format": stored_format})
-    assert refusal(resumed, problem_set(replace(A, **change), source=source)) == other_run(
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"stop": ("x",)},
+        {"sampling": SamplingOverrides(temperature=0.1)},
+        {"language": Language.PYTHON},
+        {"prompt_is_code": True},
+    ],
+)
+def test_new_settings_of_a_problem_are_no_misreading(change: dict[str, Any], stored_format: int, source: str) -> None:
+    store_run(identity_of(problem_set(CPP)) | {"format": stored_format})
+    assert refusal(resumed, problem_set(replace(CPP, **change), source=source)) == other_run(
         "prompt or sampling of 1 problem, such as 'a'"
     )
 
 
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"prompt": "import os\n", "expected_output": "1"},
+        {"prompt": "import a.B;\n", "metadata": {"file": "A.java"}},
+        {"prompt": "int f() {\n", "suffix": "}"},
+        {"prompt": "def f():\n", "suffix": "f()"},
+    ],
+)
+def test_only_version_1_0_overlooked_a_suffix_and_the_language_of_code(keys: JSONObject) -> None:
+    write_lines("p.jsonl", [{"id": "a", **keys}])
+    problems, stored = load_problems("p.jsonl"), identity_of(problem_set(replace(CPP, prompt=keys["prompt"])))
+    for stored_format in (4, 5):
+        earlier = earlier_problems(FILES, stored | {"format": stored_format}, problems, spec())
+        assert earlier is not None
+        assert earlier.are_corrected is (stored_format == 4)
+
+
+def test_the_language_of_another_verifier_is_no_misreading() -> None:
+    store_run(identity_of(problem_set(CPP)) | {"format": 5})
+    as_rust = problem_set(replace(CPP, language=Language.RUST, language_is_inferred=True))
+    assert refusal(resumed, as_rust, {"verifier": "rust"}, verifier="rust") == other_run(
+        'prompt or sampling of 1 problem, such as \'a\'; verifier: "auto" there, "rust" now'
+    )
+
+
 def test_a_misread_problem_is_recognised_if_its_id_was_read_correctly() -> None:
-    store_run(identity_of(problem_set(replace(A, language=Language.CPP))) | {"format": 5})
-    store, _ = resumed(problem_set(A, earlier_ids={"line-1": "a"}))
+    store_run(identity_of(problem_set(CPP)) | {"format": 5})
+    inferred = replace(CPP, language=Language.BASH, language_is_inferred=True)
+    store, _ = resumed(problem_set(inferred, earlier_ids={"line-1": "a"}))
     assert list(store.waiting_keys) == [("a", 0)]
 
 
