@@ -9,14 +9,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from pathlib import PurePath
 
 from halo_forge.results.schema import Result
 
 BASE = "base"  # the name of the result of the model that another trainer's checkpoints started from
 _ID_LENGTH = 16
-_CHECKPOINT_PATH = re.compile(r"^(?P<run>.*)checkpoint-(?P<number>\d+)/?$")
+_RUN = r"^(?P<run>.*)(?<![A-Za-z])"  # the path before a stage's name, which starts a word: "lifecycle_1" is no stage
+_CHECKPOINT_PATH = re.compile(rf"{_RUN}checkpoint-(?P<number>\d+)/?$")
 # Matches "models/sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
-_STAGE_PATH = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<number>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
+_STAGE_PATH = re.compile(rf"(?:(?:^|[/:])sft|{_RUN}cycle_(?P<number>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
 
 
 def stage_id(sha256: str) -> str:
@@ -63,7 +65,7 @@ def _file_path(result: Result) -> str:
 
 
 def _is_base(result: Result) -> bool:
-    return BASE in (result.name, _file_path(result).rpartition("/")[2])
+    return BASE in (result.name, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:

@@ -87,3 +87,16 @@ def test_cycles_of_two_runs_and_a_single_stage_are_no_training() -> None:
 def test_the_base_of_checkpoints_may_be_a_checkpoint_of_another_run() -> None:
     sources = {"checkpoint-5": "rl/checkpoint-5", "base": "sft/checkpoint-900", "checkpoint-10": "rl/checkpoint-10"}
     assert stage_numbers([of(name, source=source) for name, source in sources.items()]) == [5, -1, 10]
+
+
+def test_the_end_of_a_longer_word_names_no_stage() -> None:
+    for name in ("lifecycle_", "nocheckpoint-"):
+        assert stage_numbers([of(f"{name}{number}", source=f"m/{name}{number}") for number in (2, 1)]) == [None, None]
+    assert stage_numbers([of("x", source=f"qwen_cycle_{number}") for number in (2, 1)]) == [2, 1]
+
+
+def test_the_base_of_checkpoints_is_known_by_its_directory() -> None:
+    assert order(of("trained", source="out/checkpoint-5"), of("untrained", source="out/base/")) == [
+        "untrained",
+        "trained",
+    ]
