@@ -122,7 +122,8 @@ def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, s
             return EarlierProblems(problem_hashes(candidate), {}, are_corrected=False)
     # A single hash cannot show whether the tests or the prompts changed. So the file has to be older than the
     # unfinished run, or the user has to confirm it with --rejudge.
-    is_trusted = spec.rejudge or (not files.result.exists() and _predates_run(spec.prompts, files))
+    predates_run = os.path.isfile(spec.prompts) and os.stat(spec.prompts).st_mtime_ns < files.run.stat().st_mtime_ns
+    is_trusted = spec.rejudge or (predates_run and not files.result.exists())
     for candidate in candidates:
         former_ids = {new_id: old_id for old_id, new_id in candidate.earlier_ids.items()}
         with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in candidate.problems]
@@ -130,7 +131,3 @@ def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, s
             renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
             return EarlierProblems(problem_hashes(candidate), renamed, are_corrected=True)
     return no_match
-
-
-def _predates_run(prompts: str, files: RunFiles) -> bool:
-    return os.path.isfile(prompts) and os.stat(prompts).st_mtime_ns < files.run.stat().st_mtime_ns
