@@ -88,8 +88,10 @@ def _folder(result: Result) -> str:
 def _result_of_run(result: Result) -> Result:
     """For ``x.samples.jsonl``, whose lines name no model and no set, the result beside it; otherwise `result`."""
     if result.path.endswith(".samples.jsonl"):
+        name = result.path.removesuffix(".samples.jsonl")
+        files = [file for file in (f"{name}.json", name) if os.path.isfile(file)]  # as --output qwen-0.5b has no .json
         with suppress(UserError, IndexError):
-            return load_results([result.path.removesuffix(".samples.jsonl") + ".json"]).results[0]
+            return load_results(files[:1]).results[0]
     return result
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+import json
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,8 @@ from halo_forge.report.html import to_html
 from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.schema import Result
-from support.comparing import RUN, changed, result
+from support.comparing import RUN, changed, result, write_result
+from support.storing import judged_line
 
 
 def cell(model: str, benchmark: str, passed: int, *, total: int = 40, run: Any = None, **keys: Any) -> Result:
@@ -182,3 +184,16 @@ def test_a_split_file_has_the_size_of_all_its_parts(tmp_path: Path) -> None:
     for name in ("m[1]-00001-of-00002.gguf", "m[1]-00002-of-00002.gguf", "m.gguf"):
         (tmp_path / name).write_bytes(b"123")
     assert (file_size(tmp_path / "m[1]-00001-of-00002.gguf"), file_size(tmp_path / "m.gguf")) == (6, 3)
+
+
+@pytest.mark.parametrize("extension", [".json", ""])
+def test_files_of_samples_get_their_names_from_the_results_beside_them(tmp_path: Path, extension: str) -> None:
+    for model, benchmark in ("ax", "ay", "bx", "by"):
+        name = f"{benchmark}-{model}-0.5b"
+        settings = {"run.model": {"name": model}, "run.problems": {"name": benchmark}}
+        write_result(tmp_path / f"{name}{extension}", [(1, 1)], **settings)
+        line = json.loads(judged_line(0)) | {"problem_id": benchmark}
+        (tmp_path / f"{name}.samples.jsonl").write_text(json.dumps(line))
+    board = compare(sorted(tmp_path.glob("*.samples.jsonl")))
+    assert isinstance(board, Leaderboard)
+    assert (board.models, list(board.benchmarks)) == (("a", "b"), ["x", "y"])
