@@ -116,7 +116,7 @@ def _listen(
                 kind = type(answer).__name__
                 raise UserError(f"the model's function returned a value of type {kind}; return the answer's text")
             with contextlib.suppress(OSError):
-                connection.send(str(answer))
+                connection.send(str.__str__(answer))  # a plain str; str() gives the name of an Enum
 
 
 def _try_listener(listener: Listener, event: Event) -> None:

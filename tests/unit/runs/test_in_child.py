@@ -46,3 +46,12 @@ def test_an_interrupt_before_the_child_has_its_task_ends_it_quietly(capfd: pytes
     with pytest.raises(KeyboardInterrupt):
         call_in_child("halo_forge.runs.execute:execute", Interrupted(), Events(), threading.Event())
     assert capfd.readouterr().err == ""
+
+
+def test_a_function_may_answer_with_a_subclass_of_str() -> None:
+    class Answer(str):
+        def __str__(self) -> str:  # as in an Enum that is also a str
+            return "Answer.RIGHT"
+
+    result = execute_in_child(spec(model=lambda messages: Answer(RIGHT), samples=1), Events(), threading.Event())
+    assert passes(result) == {"a": (1, 1), "b": (1, 1)}
