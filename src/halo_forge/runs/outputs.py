@@ -193,8 +193,10 @@ def sample_results_output(spec: RunSpec, result: Path) -> Output:
     if spec.samples_file is not None and spec.shard is not None:  # all shards read the same samples file
         name += "-" + spec.shard.replace("/", "-of-")
     file = named_after.with_name(f"{name}_results.jsonl")
-    if os.path.exists(file.parent) and not os.access(file.parent, os.W_OK):
-        raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
+    if os.path.isdir(file.parent):
+        if not os.access(file.parent, os.W_OK):
+            raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
+        check_writable(file.parent, f"--results-jsonl {quote_path(str(file))}", file.name)
     return Output(file, _has_our_verdicts, "--results-jsonl", advice="leave out --results-jsonl")
 
 

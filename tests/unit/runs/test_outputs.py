@@ -169,3 +169,7 @@ def test_a_path_through_a_folder_that_is_still_to_be_made_replaces_no_file() -> 
     Path("mine.html").write_text("mine")
     assert refusal(run, html="new/../mine.html").startswith("new/../mine.html exists, and is not recognised")
     assert Path("mine.html").read_text() == "mine"
+
+
+def test_a_name_that_is_too_long_for_the_results_of_each_sample_is_refused_before_judging() -> None:
+    assert "File name too long" in refusal(declared, samples_file=f"{'s' * 245}.jsonl", results_jsonl=True)
