@@ -31,7 +31,7 @@ def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path |
     """Raise `UserError` if the file cannot be written, or would replace something that the user may need."""
     option_text = f"--output {quote_path(str(output))}"
     RunFiles.of(output)  # refuses the names of a run's own files
-    check_writable(output.parent, option_text)
+    check_writable(output.parent, option_text, output.name)
     declare(reads=inputs, writes=[data_output(output)])
     if os.path.exists(real_path := os.path.realpath(output)) and os.path.getsize(real_path) and not overwrite:
         raise UserError(f"{option_text} exists; choose another --output, or add --overwrite")
