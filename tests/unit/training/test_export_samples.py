@@ -15,7 +15,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.samples import SelectedSample, _program_digest, _why_unusable, open_index
 from halo_forge.training.exporting.spec import ExportSpec
-from halo_forge.training.exporting.writing import staging_folder, write_rows
+from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.types import FinishReason, Language, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
 from halo_forge.types.project import Project, Tree
 
@@ -183,3 +183,15 @@ def test_a_completion_loses_the_text_that_the_judge_left_out(
     problem = Problem("p", prompt, language, tests="}\n", prompt_is_code=True)
     program = written(problem, f"{body}\n}}\n{helper.strip()}\n{unfinished}", SampleForm.COMPLETION)
     assert program == f"```{language.value}\n{prompt}{body}\n}}\n{helper}\n```"
+
+
+def test_a_php_completion_loses_the_closing_tag_that_the_judge_ignored() -> None:
+    problem = Problem("p", "<?php\nfunction one() {\n", Language.PHP, tests="}\n", prompt_is_code=True)
+    assert (
+        written(problem, "  return 1;\n?>\n", SampleForm.COMPLETION) == f"```php\n{problem.prompt}  return 1;\n}}\n```"
+    )
+
+
+def test_a_name_that_is_too_long_is_refused_before_the_export(tmp_path: Path) -> None:
+    with pytest.raises(StoreError, match="File name too long"):
+        check_output(tmp_path / "new" / f"{'x' * 300}.jsonl", overwrite=False, inputs=())

@@ -149,6 +149,8 @@ def _completed_program(problem: Problem, completion: str) -> str:
                 return ast.unparse(repaired)
         return problem.program_of(code)
 
+    if problem.language is Language.PHP:
+        code = code.rstrip().removesuffix("?>")  # a closing brace after it would be printed, not run
     parts = ProgramParts(problem.prompt, code.rstrip(), True, problem.tests, problem.entry_point, marker="")
     if problem.language is Language.BASH:
         return bash.complete_function(parts)
