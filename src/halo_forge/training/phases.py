@@ -26,7 +26,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import ProblemCount, Result, TryCount
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT
@@ -333,12 +333,11 @@ class PhaseRunner:
             advice = "a problem with broken tests has to be left out of a new run, see halo-forge data check"
             raise PhaseFailed(f"{spec.output} is not complete ({advice})")
 
-        judged = {name for name, count in (result.problems or {}).items() if count.n == spec.samples}
+        judged = {name for name, count in (result.problems or {}).items() if _is_fully_judged(count, spec)}
         names = [name for name in read_ids(spec.only) or () if name not in judged]
         records = (record for file in self.paths.root.rglob("*.phase") for record in intact_lines(file, decode_line))
         known = {name for record in records for name in record.get("problems", ())}
-        is_known = known.issuperset(names) and result.total_unscored == result.unscored  # not of a later try
-        if not (is_repeated or is_known):
+        if not (is_repeated or known.issuperset(names)):
             raise PhaseFailed(f"{spec.output} is not complete (samples that again get no verdict are left out)")
         self.listener(Note("note: these errors have occurred before, so the run continues without those verdicts"))
         return names
@@ -350,6 +349,12 @@ class PhaseRunner:
             return cast(Result, call_in_child(_DRAW_IN_ROUNDS, (spec, rounds), self.listener, self.cancel))
         except RunKilled as killed:
             raise PhaseFailed(f"{spec.output} is not complete: {killed}") from killed
+
+
+def _is_fully_judged(count: ProblemCount, spec: RunSpec) -> bool:
+    """Whether each sample of a problem has passed, or has failed its last try."""
+    last = count if spec.max_tries == 1 else count.tries.get(spec.max_tries, TryCount())
+    return count.passed_within(spec.max_tries) + last.n - last.c == spec.samples
 
 
 def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool = False) -> bool:

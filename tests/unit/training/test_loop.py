@@ -765,3 +765,22 @@ def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, mo
         evaluate("ac", "other.json")
     with pytest.raises(PhaseFailed, match="data check"):
         evaluate("b", "none.json")
+
+
+@pytest.mark.parametrize(("second_problem", "stops"), [("a", False), ("b", True)])
+def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, second_problem: str, stops: bool
+) -> None:
+    (tmp_path / "ids").write_text("a\nb\n")
+    sampling = runner(replace(PLAN, settings=RunSettings(tries=2)), tmp_path)
+
+    def evaluate(unjudged: str, output: str) -> None:
+        problems = {name: {"n": 1, "c": 0, "tries": {2: {"n": int(name != unjudged), "c": 0}}} for name in "ab"}
+        data = {"pass_at_k": {1: 0.0}, "missing": 0, "unscored": 0, "problems": problems}
+        data["later_tries"] = {2: {"samples": 1, "passed": 0, "missing": 0, "unscored": 1}}
+        monkeypatch.setattr(phases, "execute_in_child", lambda *_: Result.model_validate(data))
+        sampling.sample(Path("m"), "test", tmp_path / "ids", Sampling(1, 0.7), 0, tmp_path / output)
+
+    (tmp_path / "baseline.phase").write_text('{"samples": 2, "unscored": 1, "problems": ["a"]}\n')
+    with pytest.raises(PhaseFailed, match="again get no verdict") if stops else nullcontext():
+        evaluate(second_problem, "final.json")
