@@ -85,7 +85,7 @@ def headline(run: RaftRun) -> str:
 def headroom(run: RaftRun) -> tuple[str, str] | None:
     """The possible gain from training (the baseline's pass@k minus its pass@1) as text, and an explanation of it.
 
-    ``None`` if nothing was tested, or with one sample for each problem.
+    ``None`` if nothing was tested, or if a problem has only one judged sample.
     """
     base, k = run.tests.get(BASELINE), largest_k(run)
     if base is None or k == 1:
@@ -98,10 +98,11 @@ def headroom(run: RaftRun) -> tuple[str, str] | None:
 
 
 def _headroom_sentence(run: RaftRun) -> str:
-    if (gain := headroom(run)) is None:
-        return "Headroom is not known: it needs more than one sample of each problem."
-    points, explanation = gain
-    return f"Headroom: {points}, {explanation}."
+    if (gain := headroom(run)) is not None:
+        return "Headroom: {}, {}.".format(*gain)
+    if max(run.tests[BASELINE].pass_at_k) > 1:
+        return "Headroom is not known: some samples of the test problems have no verdict."
+    return "Headroom is not known: it needs more than one sample of each problem."
 
 
 def pair_label(pair: str) -> str:
@@ -223,8 +224,8 @@ def _about_teacher(teacher: TeacherCost) -> str:
 
 
 def _chosen_cycle_sentence(run: RaftRun) -> str:
-    if run.problems["dev"]:
-        rule = f"which has the best pass@1 on {pluralise(run.problems['dev'], 'dev problem')}"
+    if (dev := run.cycles[run.chosen_cycle - 1].dev) is not None:
+        rule = f"which has the best pass@1 on {pluralise(dev.problems, 'dev problem')}"
         tie = " (in a tie, the compile rate decides)" if len(run.cycles) > 1 else ""
         return f"The final model is that of cycle {run.chosen_cycle} of {len(run.cycles)}, {rule}{tie}."
     return f"The final model is that of cycle {run.chosen_cycle}, the last one: there are no dev problems to choose by."

@@ -130,6 +130,19 @@ def test_one_sample_a_problem_leaves_the_headroom_open() -> None:
     assert "Headroom is not known: it needs more than one sample of each problem." in sentences(read_run(data))
 
 
+def test_missing_verdicts_are_named_as_the_reason_for_an_unknown_headroom() -> None:
+    data = without_sham(summary())
+    rates = data["test"]["baseline"]["pass_at_k"]
+    rates |= {k: dict.fromkeys(("value", "low", "high")) for k in rates if k != "1"}
+    assert "Headroom is not known: some samples of the test problems have no verdict." in sentences(read_run(data))
+
+
+def test_dev_problems_without_a_verdict_do_not_count_for_the_choice() -> None:
+    data = summary()
+    data["cycles"][data["chosen_cycle"] - 1]["dev"]["problems"] = 1
+    assert "the best pass@1 on 1 dev problem." in " ".join(sentences(read_run(data)))
+
+
 @pytest.mark.parametrize(("resumed", "words"), [(0, None), (1, "resumed once."), (3, "resumed 3 times.")])
 @pytest.mark.parametrize("seconds", [None, 125.0])
 def test_how_often_it_was_resumed(resumed: int, words: str | None, seconds: float | None) -> None:
