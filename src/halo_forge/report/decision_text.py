@@ -55,11 +55,14 @@ def _sentences(decision: Decision) -> list[str]:
     comparison = decision.comparison
     last = decision.looks[-1].look
     final = decision.planned[-1]
+    problems = comparison.rows[0].total or 0  # without those that exceed a context, or have no verdict
+    most = (problems + final.problems - last.problems) * final.samples
+    limit = f"at most {most}" if problems < last.problems < final.problems else most  # later looks may lose some too
     scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in comparison.rows)
     lines = [
-        f"{comparison.measure()} on {pluralise(comparison.rows[0].total or 0, 'problem')}: {scores}.",
+        f"{comparison.measure()} on {pluralise(problems, 'problem')}: {scores}.",
         f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, "
-        f"after {last.problems * last.samples} of {final.problems * final.samples} samples a model. "
+        f"after {problems * last.samples} of {limit} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",
     ]
     if decision.outcome is GateOutcome.UNDECIDED:

@@ -25,6 +25,7 @@ from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProb
 from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
+from halo_forge.report.decision_text import to_markdown
 from halo_forge.report.terminal import render
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
@@ -509,6 +510,19 @@ def test_problems_that_do_not_fit_the_context_do_not_count_as_judged(monkeypatch
     monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=4096))
     write_answers("good.jsonl", a=[RIGHT], b=[RIGHT])
     assert refusal(decided, GOOD, BAD, kind=EngineError).startswith("no decision: 1 of 2 samples of good have")
+
+
+@pytest.mark.parametrize(
+    ("problems", "candidate", "words"), [(10, SAME, "after 16 of 16 samples"), (50, GOOD, "after 30 of at most 96")]
+)
+def test_problems_that_do_not_fit_the_context_do_not_count_as_sampled(
+    monkeypatch: pytest.MonkeyPatch, problems: int, candidate: str, words: str
+) -> None:
+    write_models([f"p{number}" for number in range(problems)])
+    too_long = _prepare([BAD, candidate], "p.jsonl", options(), Events(), threading.Event(), dry_run=True).ids[:2]
+    change_problems(monkeypatch, **{name: {"prompt_tokens": 9000} for name in too_long})
+    monkeypatch.setattr(inputs, "capabilities", lambda model: replace(capabilities(model), context=4096))
+    assert words in to_markdown(decided(BAD, candidate)[0])
 
 
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
