@@ -50,7 +50,7 @@ from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_r
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
-from halo_forge.types import JSONObject, Problem
+from halo_forge.types import Problem
 from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
@@ -150,8 +150,9 @@ def _checked_plan(design: _Design, listener: Listener, cancel: threading.Event) 
         specs = {side.name: RunSpec(**side.spec.given() | last_look) for side in sampled}
         checked = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel)
     for side in design.sides:
-        if isinstance(side, StoredResult):
-            _check_same_judge(side.whole, checked.judges[sampled[0].name])
+        if isinstance(side, StoredResult):  # each look checks all settings, but those of the judge are known now
+            run = {**side.whole.run, "packages": {}, **checked.judges[sampled[0].name]}
+            _check_comparable([side.whole, side.whole.model_copy(update={"run": run, "path": "this command"})])
 
     # Only a run knows which problems fit its context, and only the design has the groups of a stored result.
     (of_runs,), groups = checked.plan.precision, len(set(design.groups.values()))
@@ -332,12 +333,6 @@ def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
     if result.unscored and judged < _MIN_JUDGED_SHARE * expected:
         reason = f"{expected - judged} of {expected} samples of {quote_path(result.path)} have no verdict"
         raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")
-
-
-def _check_same_judge(result: Result, judge: JSONObject) -> None:
-    """Each look checks all settings, but those of the judge are known before any sample is paid for."""
-    run = {**result.run, "packages": {}, **judge}
-    _check_comparable([result, result.model_copy(update={"run": run, "path": "this command"})])
 
 
 def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
