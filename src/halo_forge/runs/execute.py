@@ -29,8 +29,10 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
 from halo_forge.store.identity import earlier_times
+from halo_forge.store.lines import intact_lines
 from halo_forge.store.resume import Quota
-from halo_forge.types import JSONObject, Problem
+from halo_forge.store.steps import decode_step
+from halo_forge.types import JSONObject, Problem, SampleKeys
 from halo_forge.types.events import Listener, Note, ignore
 
 PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
@@ -180,7 +182,9 @@ def _describe_kept_work(store: RunStore) -> str:
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
     waiting = [] if "samples_file" in store.identity else [store.waiting_keys]  # the file may no longer have them
-    if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, *waiting)):
+    started = {(line.problem_id, line.index) for line in intact_lines(store.files.steps, decode_step)}
+    unfinished = SampleKeys(key for key in started if not store.has_answer(key))  # such as reopened episodes
+    if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, unfinished, *waiting)):
         kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
         listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}, and will count when asked for again"))
     return not unrequested_count

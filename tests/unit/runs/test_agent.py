@@ -70,6 +70,18 @@ def test_a_higher_step_limit_continues_the_episodes_that_reached_the_old_one() -
     assert (second.timing.generation_time or 0) > 0
 
 
+def test_a_reopened_episode_that_is_not_asked_for_is_no_part_of_the_times() -> None:
+    settings: dict[str, Any] = {"model": lambda messages: "```bash\ntrue\n```", "samples": None}
+    run(max_steps=1, **settings)
+    part, events = run(max_steps=2, limit=1, **settings)
+    assert part.timing.generation_time is None
+    assert "; 1 more of this run is kept, " in events.notes[1]
+
+    whole, events = run(max_steps=2, **settings)
+    assert whole.timing.generation_time is not None
+    assert not any("more of this run" in note for note in events.notes)
+
+
 def test_an_engine_limits_the_episodes_at_once_and_no_episode_is_deterministic(monkeypatch: pytest.MonkeyPatch) -> None:
     FakeEngine(text="Done.", capabilities=Capabilities(lanes=3, context=50_000)).install(monkeypatch)
     result, events = run(agent_format="text", max_steps=7, system_prompt="You have at most 7 steps.")
