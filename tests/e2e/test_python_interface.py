@@ -143,6 +143,15 @@ def test_ctrl_c_keeps_the_work_and_leaves_the_process_as_it_was(capsys: pytest.C
     assert re.search(r"stopped: (1 sample judged and 0|0 samples judged and 1) waiting", capsys.readouterr().err)
 
 
+def test_a_stopped_rejudging_is_resumed_without_that_keyword(capsys: pytest.CaptureFixture[str]) -> None:
+    def model(_: object) -> str:
+        raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        hf.run(model, PROBLEMS, samples=1, model_name="mine", rejudge=True)
+    assert "make the same call, without rejudge=True, " in " ".join(capsys.readouterr().err.split())
+
+
 def test_a_run_whose_process_is_killed_says_so() -> None:
     others = psutil.Process().children()
 

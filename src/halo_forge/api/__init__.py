@@ -61,7 +61,7 @@ def run(
     Raises:
         UserError: a mistake in the arguments or their files.
     """
-    resume_hint = _RESUME_HINT
+    resume_hint = f"{_RESUME_HINT}, without rejudge=True" if settings.get("rejudge") else _RESUME_HINT
     if callable(model) and not settings.get("model_name"):
         # The function may differ from that of an earlier call, so a random name keeps it from reusing those samples.
         name = getattr(model, "__name__", type(model).__name__).strip("<>")

@@ -44,11 +44,14 @@ Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
 
 
-def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: Quotas | None = None) -> Result:
+def execute(
+    spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: Quotas | None = None, hint: str = HOW_TO_RESUME
+) -> Result:
     """Run `spec`, or resume it, and write its result. The quickest checks come first.
 
     If generation fails midway, or samples cannot be judged, the result counts them as missing or unscored.
     Training gives `quotas` to store more samples than `spec` asks for. The result does not count those.
+    `hint` tells the user how to resume. Only the caller knows which options its command has.
 
     Raises:
         UserError: the run cannot start, or its files cannot be written.
@@ -82,9 +85,8 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                 run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
-            advice = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
             failure = None
-            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {advice}"):
+            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {hint}"):
                 if quotas is not None and isinstance(source, FromModel):
                     _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
                     covers_whole_run = _is_whole_run(store, source.scope, ignore)
@@ -92,7 +94,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
                     with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
                         failure = judge_all(judging, store, counts, work, listener, cancel)
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
-                with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {advice}"):
+                with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {hint}"):
                     failure = source.try_again(store, judging)
             if judging.sandbox.was_busy:
                 listener(Note(_BUSY_MACHINE))
@@ -116,7 +118,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event, quotas: 
             )
             result = add_tries(result, judging.problems, store, spec.prices)
             names = source.model_names if isinstance(source, FromFile) else None
-            result = deliver(result, problems, store, listener, failure=failure, advice=advice, model_names=names)
+            result = deliver(result, problems, store, listener, failure=failure, advice=hint, model_names=names)
             if answered_ids is not None:
                 _note_missing_predictions(judging.problems, answered_ids, listener)
             publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)

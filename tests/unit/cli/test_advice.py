@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.cli.commands.benchmark import ScoreOptions
 from halo_forge.cli.commands.export import ModelExportOptions
 from halo_forge.cli.commands.tools import CheckOptions
-from halo_forge.cli.handlers import data_check, models_export
+from halo_forge.cli.handlers import benchmark, data_check, models_export
 from halo_forge.cli.printing import note_sampled_gain
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.decision import Decision
@@ -19,7 +20,7 @@ from halo_forge.training.exporting.model import ModelExport
 from halo_forge.types import Caveat
 from support.comparing import RUN, result
 from support.machine import require_sandbox
-from support.running import write_problems
+from support.running import RIGHT, run, spec, write_answers, write_problems
 
 
 @pytest.fixture(autouse=True)
@@ -50,6 +51,21 @@ def test_the_advised_greedy_test_judges_as_the_compared_results_did(capsys: pyte
     stages = [result(name, [(1, passed)] * 20, settings) for name, passed in (("sft", 0), ("cycle_1", 1))]
     note_sampled_gain(side_by_side(stages))
     assert "--prompts p.jsonl --verifier gcc --time-limit 20.0 --max-tokens 512" in capsys.readouterr().err
+
+
+def test_a_stopped_rejudging_says_how_to_keep_its_verdicts(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def stop(*arguments: object) -> None:
+        raise Cancelled
+
+    require_sandbox()
+    write_answers(a=[RIGHT])
+    run()
+    monkeypatch.setattr("halo_forge.runs.execute.judge_all", stop)
+    with pytest.raises(Cancelled):
+        benchmark._execute(spec(rejudge=True), ScoreOptions(samples_file="unused", prompts="p.jsonl"))
+    assert "; leave out --rejudge too, to keep the new verdicts" in " ".join(capsys.readouterr().err.split())
 
 
 def test_a_stopped_audit_is_not_resumed_with_fresh(

@@ -368,7 +368,7 @@ def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(
     assert result.hardware is not None
 
 
-def test_a_stopped_rejudging_says_how_to_keep_its_verdicts() -> None:
+def test_a_stopped_rejudging_names_no_option_that_a_training_lacks() -> None:
     cancel, events = threading.Event(), Events()
 
     def stop_at_the_start(event: Event) -> None:
@@ -378,7 +378,7 @@ def test_a_stopped_rejudging_says_how_to_keep_its_verdicts() -> None:
 
     run()
     refusal(execute, spec(rejudge=True, time_limit=1), stop_at_the_start, cancel, kind=Cancelled)
-    assert events.notes[-1].endswith(f"{RESUME}; leave out --rejudge too, to keep the new verdicts")
+    assert events.notes[-1].endswith(RESUME)
     assert run(time_limit=1)[0].samples.total == 4
 
 

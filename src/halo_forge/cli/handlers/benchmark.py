@@ -10,7 +10,7 @@ from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
 from halo_forge.cli.terminal import changed_command, err, out, print_plan, program, stoppable, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
-from halo_forge.errors import JudgedDifferently
+from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.results.schema import Result
@@ -53,8 +53,9 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
     if options.dry_run:
         return print_plan(with_progress(dry_run, spec), as_json=as_json)
     show = partial(_print_result, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
+    hint = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
     with stoppable() as cancel, Display(err(), show) as display:
-        return _exit_status(execute(spec, display, cancel))
+        return _exit_status(execute(spec, display, cancel, hint=hint))
 
 
 def _exit_status(result: Result) -> int:
