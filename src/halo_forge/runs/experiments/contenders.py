@@ -87,7 +87,7 @@ class SampledModel:
                 for file in own.all():  # a copy that is partial or does not fit would block the next attempt
                     file.unlink(missing_ok=True)
                 shutil.rmtree(own.tries, ignore_errors=True)
-                if not isinstance(error, StoreError) or isinstance(error.__cause__, OSError):  # such as a full disk
+                if not isinstance(error, StoreError) or str(error).startswith("cannot write"):  # such as a full disk
                     raise
                 self.listener(Note(f"note: {original} has other weights or settings, or is damaged, and is not used"))
             else:

@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from halo_forge._util.remote import to_picklable_error
 from halo_forge.comparison import margin
 from halo_forge.comparison.checks import remarks
 from halo_forge.comparison.decision import Decision
@@ -35,6 +36,7 @@ from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_siz
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.store.files import store_errors
 from halo_forge.store.steps import StepLog
 from halo_forge.training.summary import record_groups
 from halo_forge.types.episode import Step
@@ -673,6 +675,21 @@ def test_half_a_copy_is_not_left_behind(monkeypatch: pytest.MonkeyPatch) -> None
         patch.setattr(shutil, "copyfile", fill_the_disk)
         assert "No space left on device" in refusal(decided, BAD, SAME, max_samples=1)
     assert "note: the samples of results/bad-p.json are used" in decided(BAD, SAME, max_samples=1)[1].notes
+
+
+def test_a_full_disk_in_the_child_is_not_blamed_on_the_earlier_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fill_the_disk(*arguments: object) -> None:
+        try:
+            with store_errors(Path("bad.pending.jsonl")):
+                raise OSError(errno.ENOSPC, "No space left on device")
+        except HaloForgeError as error:
+            raise to_picklable_error(error) from None  # as it arrives from the child
+
+    run(model=BAD, samples=1, limit=1, output=None)
+    monkeypatch.setattr("halo_forge.runs.execute.mark_unfinished", fill_the_disk)
+    events = Events()
+    assert "No space left" in refusal(decide, [BAD, SAME], "p.jsonl", options(), events, threading.Event())
+    assert not any("is not used" in note for note in events.notes)
 
 
 def test_new_samples_in_a_copy_are_kept_after_a_mistake() -> None:
