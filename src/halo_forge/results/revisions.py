@@ -113,13 +113,12 @@ def _prompts_argument(compared: Sequence[Result]) -> str:
 def judging_options(result: Result) -> Iterator[str]:
     """The options for a result's settings of the judge, except ``--unsafe``. A file of samples records none."""
     record = read_record(result.run)
-    non_defaults = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
-    non_defaults["protocol"] = protocol = result.setting("protocol", "name")
+    settings = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
+    settings["protocol"] = result.setting("protocol", "name")
     for name, limit in (("time_limit", "cpu_s"), ("memory_limit", "memory_mb")):
-        if protocol or record["limits"][limit] != DEFAULTS["limits"][limit]:  # a protocol has other defaults
-            non_defaults[name] = record["limits"][limit]
-    non_defaults["python"] = "ENV" if result.setting("packages") else None
-    for name, value in non_defaults.items():
+        settings[name] = result.setting("limits", limit)  # always, since a set or a protocol has its own defaults
+    settings["python"] = "ENV" if result.setting("packages") else None
+    for name, value in settings.items():
         if isinstance(value, bool):
             yield option_of(name if value else f"no_{name}")
         elif isinstance(value, list):  # with "=", because flags start with a hyphen

@@ -50,7 +50,10 @@ def test_the_advised_greedy_test_judges_as_the_compared_results_did(capsys: pyte
     settings = RUN | {"prompts": "p.jsonl", "verifier": "gcc", "limits": {"cpu_s": 20.0, "memory_mb": 512}}
     stages = [result(name, [(1, passed)] * 20, settings) for name, passed in (("sft", 0), ("cycle_1", 1))]
     note_sampled_gain(side_by_side(stages))
-    assert "--prompts p.jsonl --verifier gcc --time-limit 20.0 --max-tokens 512" in capsys.readouterr().err
+    assert (
+        "--prompts p.jsonl --verifier gcc --time-limit 20.0 --memory-limit 512 --max-tokens 512"
+        in capsys.readouterr().err
+    )
 
 
 def test_a_stopped_rejudging_says_how_to_keep_its_verdicts(

@@ -54,13 +54,18 @@ def test_the_command_has_the_settings_that_decide_verdicts(stored: str) -> None:
     old = result(0, path=stored, verifier="gcc", limits=limits, compile_flags=["-O2", "-w"], packages={"numpy": "2"})
     assert how_to_judge_again(old, [old]) == (
         "to judge it again, run `halo-forge benchmark score 'my run.samples.jsonl' --prompts SET --verifier gcc "
-        "'--compile-flags=-O2 -w' --time-limit 2.0 --python ENV --output 'my run-rejudged.json'`"
+        "'--compile-flags=-O2 -w' --time-limit 2.0 --memory-limit 512 --python ENV --output 'my run-rejudged.json'`"
     )
 
 
 def test_the_command_has_the_usual_limits_if_a_protocol_would_replace_them(stored: str) -> None:
     old = result(0, path=stored, protocol={"name": "evalplus"}, limits={"cpu_s": 5.0, "memory_mb": 512})
     assert "--protocol evalplus --time-limit 5.0 --memory-limit 512 " in how_to_judge_again(old, [old])
+
+
+def test_the_command_has_the_usual_limits_since_a_set_may_have_others(stored: str) -> None:
+    old = result(0, path=stored, prompts="mbpp+", limits={"cpu_s": 5.0, "memory_mb": 512})
+    assert "--prompts mbpp+ --time-limit 5.0 --memory-limit 512 " in how_to_judge_again(old, [old])
 
 
 @pytest.mark.parametrize("name", ["x.samples.jsonl", "x.samples.jsonl.gz", "x.samples.jsonl.old-1"])

@@ -18,7 +18,7 @@ from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, NodeJob
 from halo_forge.judge.cluster.servers import ServerCluster
 from halo_forge.models.base import SamplingSettings
-from halo_forge.results.revisions import how_to_judge_again
+from halo_forge.results.revisions import how_to_judge_again, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.runs.identity import run_differences
@@ -89,7 +89,9 @@ def test_a_setting_of_the_judge_is_recorded_resumed_and_compared(
     assert run(tmp_path, "base.json", **changed(name)).run == after.run
     assert len(obstacles([before, after])) == 1
     assert option_of(name) in how_to_judge_again(after, [after])
-    assert option_of(name) not in how_to_judge_again(before, [before])
+    is_always_named = name in ("time_limit", "memory_limit")  # their defaults depend on the set
+    assert (option_of(name) in how_to_judge_again(before, [before])) is is_always_named
+    assert list(judging_options(after)) != list(judging_options(before))
     with pytest.raises(JudgedDifferently):
         run(tmp_path, "base.json")
 

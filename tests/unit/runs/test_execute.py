@@ -259,8 +259,8 @@ def test_verdicts_of_another_revision_of_the_judge_are_pointed_out() -> None:
     write_lines("r.samples.jsonl", [line | {"judge_revision": 1} for line in read_lines("r.samples.jsonl")])
     assert run()[1].notes[-1] == (
         "note: the stored verdicts come from revision 1 of the judge; to judge it again, run `halo-forge benchmark "
-        "score r.samples.jsonl --prompts p.jsonl --output r-rejudged.json`, or repeat its command with --rejudge, if "
-        "that was benchmark run"  # a training has no --rejudge
+        "score r.samples.jsonl --prompts p.jsonl --time-limit 5.0 --memory-limit 512 --output r-rejudged.json`, or "
+        "repeat its command with --rejudge, if that was benchmark run"  # a training has no --rejudge
     )
 
 
