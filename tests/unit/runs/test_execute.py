@@ -259,8 +259,8 @@ def test_verdicts_of_another_revision_of_the_judge_are_pointed_out() -> None:
     write_lines("r.samples.jsonl", [line | {"judge_revision": 1} for line in read_lines("r.samples.jsonl")])
     assert run()[1].notes[-1] == (
         "note: the stored verdicts come from revision 1 of the judge; to judge it again, run `halo-forge benchmark "
-        "score r.samples.jsonl --prompts p.jsonl --output r-rejudged.json`, or repeat its command with --rejudge, if "
-        "that was benchmark run"  # a training has no --rejudge
+        "score r.samples.jsonl --prompts p.jsonl --time-limit 5.0 --memory-limit 512 --output r-rejudged.json`, or "
+        "repeat its command with --rejudge, if that was benchmark run"  # a training has no --rejudge
     )
 
 
@@ -368,7 +368,7 @@ def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(
     assert result.hardware is not None
 
 
-def test_a_stopped_rejudging_says_how_to_keep_its_verdicts() -> None:
+def test_a_stopped_rejudging_names_no_option_that_a_training_lacks() -> None:
     cancel, events = threading.Event(), Events()
 
     def stop_at_the_start(event: Event) -> None:
@@ -378,7 +378,7 @@ def test_a_stopped_rejudging_says_how_to_keep_its_verdicts() -> None:
 
     run()
     refusal(execute, spec(rejudge=True, time_limit=1), stop_at_the_start, cancel, kind=Cancelled)
-    assert events.notes[-1].endswith(f"{RESUME}; leave out --rejudge too, to keep the new verdicts")
+    assert events.notes[-1].endswith(RESUME)
     assert run(time_limit=1)[0].samples.total == 4
 
 
