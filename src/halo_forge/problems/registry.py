@@ -103,7 +103,7 @@ BUILT_IN: dict[str, Callable[[], ProblemSet]] = {
     composed.NAME: composed.load,
     long_context.NAME: long_context.load,
 }
-_OTHER_NAMES = (infilling.NAME, polyglot.NAME, *swe_bench.SETS)  # `load` has a branch for each
+OTHER_NAMES = (infilling.NAME, polyglot.NAME, *swe_bench.SETS)  # `load` has a branch for each
 
 
 def names() -> list[str]:
@@ -112,7 +112,7 @@ def names() -> list[str]:
 
 def is_known_set(name: str) -> bool:
     """Whether `name` is that of a problem set, such as ``apps:train``, and of no file."""
-    known = (*names(), *_OTHER_NAMES, mbxp.NAME, *BENCHMARKS, *DATA_SETS)
+    known = (*names(), *OTHER_NAMES, mbxp.NAME, *BENCHMARKS, *DATA_SETS)
     families = {re.split("[@:]", other)[0] for other in known}
     return re.split("[@:]", name)[0] in families and not os.path.exists(name)
 
@@ -196,7 +196,7 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
     if os.path.isfile(path):
         source = replace(source, folder=Path(path).absolute().parent.resolve())
     benchmarks = [name for name in BENCHMARKS if ":" not in name]
-    known = [*names(), *_OTHER_NAMES, *benchmarks]  # to suggest one for a missing file
+    known = [*names(), *OTHER_NAMES, *benchmarks]  # to suggest one for a missing file
     with open_file(path, source, known) as stream:
         problems = _build(stem(path), path, read_records(stream, source), source, selection)
     if path.endswith(".problems.jsonl") and is_of_a_run(path):

@@ -20,7 +20,7 @@ from halo_forge._util.files import read_toml, stem
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.models.built_in import MODELS
 from halo_forge.models.directories import model_directory
-from halo_forge.problems import problem_set_names
+from halo_forge.problems import registry
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
@@ -30,9 +30,10 @@ from halo_forge.solvers.program.definition import shipped_programs
 from halo_forge.types.events import Listener, Note, ignore
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
+_SET_KEYS = ("prompts", "few_shot", "data", "train_prompts", "also_test")  # each names a problem set
 _PATH_KEYS = (
-    "model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program", "cluster",
-    "data", "train_prompts", "train_only", "teacher", "also_test", "llama_cpp",
+    *_SET_KEYS, "model", "teacher", "only", "train_only", "python", "agent_config", "agent_program", "cluster",
+    "llama_cpp",
 )  # fmt: skip
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
 _SUITE_KEYS = frozenset({"output", "html"})
@@ -226,17 +227,19 @@ def _parse_table(
         if isinstance(value, Iterator):  # each run reads it, and a generator would be empty for the second
             value = list(value)
         expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
-        settings[name] = _path_in_folder(expanded, folder) if name in _PATH_KEYS else expanded
+        settings[name] = _path_in_folder(name, expanded, folder) if name in _PATH_KEYS else expanded
     return settings
 
 
-def _path_in_folder(value: object, folder: str) -> object:
-    """`value` as a path in `folder` if that file exists, else unchanged. Built-in names win."""
+def _path_in_folder(key: str, value: object, folder: str) -> object:
+    """`value` as a path in `folder` if that file exists, else unchanged. The built-in names for `key` win."""
     if isinstance(value, list) and all(isinstance(item, str) for item in value):
-        return [_path_in_folder(item, folder) for item in value]
+        return [_path_in_folder(key, item, folder) for item in value]
     if not (folder and value and isinstance(value, str)):
         return value
-    if value in (*MODELS, *BENCHMARKS, *problem_set_names(), *shipped_programs()):
+    built_in = {"model": [*MODELS], "teacher": [*MODELS], "agent_program": shipped_programs(), "cluster": ["auto"]}
+    built_in |= {name: [*BENCHMARKS, *registry.names(), *registry.OTHER_NAMES] for name in _SET_KEYS}
+    if value in built_in.get(key, ()):
         return value
     prefix = next(prefix for prefix in (SCRIPTED, "@", "") if value.startswith(prefix))
     path = os.path.join(folder, value.removeprefix(prefix))

@@ -296,3 +296,29 @@ def test_none_asks_for_the_default_of_any_setting() -> None:
     content = {"models": [{"model": "a.gguf", "engine": None}], "benchmarks": ["demo"], "greedy": None}
     (spec,) = read_suite(content).specs().values()
     assert (spec.engine, spec.greedy) == ("auto", False)
+
+
+@pytest.mark.parametrize(
+    ("key", "name", "is_built_in"),
+    [
+        ("model", "smollm2-135m", True),
+        ("model", "mbpp", False),
+        ("teacher", "smollm2-135m", True),
+        ("teacher", "demo", False),
+        ("prompts", "mbpp", True),
+        ("prompts", "polyglot", True),
+        ("prompts", "swe-bench-lite", True),
+        ("prompts", "smollm2-135m", False),
+        ("data", "demo-train", True),
+        ("agent_program", "aider", True),
+        ("python", "aider", False),
+        ("only", "humaneval", False),
+        ("cluster", "auto", True),
+    ],
+)
+def test_a_built_in_name_hides_a_file_only_for_the_settings_that_take_it(
+    key: str, name: str, is_built_in: bool
+) -> None:
+    Path("evals", name).mkdir(parents=True)
+    Path("evals/s.toml").write_text(f'{key} = "{name}"')
+    assert read_settings("evals/s.toml", [key], "the manual") == {key: name if is_built_in else f"evals/{name}"}
