@@ -277,7 +277,7 @@ def _is_one_entry(section: Mapping[Any, object], key: str) -> bool:
 
 
 def _top_level_entry(shared: dict[str, Any], entries: _Entries, title: str, key: str) -> _Entries:
-    if key not in shared:
+    if shared.get(key) is None:
         return {}
     if entries:
         raise UserError(f"there are both {key} and {title}; make it one of the {title}")

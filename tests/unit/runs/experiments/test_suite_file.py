@@ -322,3 +322,8 @@ def test_a_built_in_name_hides_a_file_only_for_the_settings_that_take_it(
     Path("evals", name).mkdir(parents=True)
     Path("evals/s.toml").write_text(f'{key} = "{name}"')
     assert read_settings("evals/s.toml", [key], "the manual") == {key: name if is_built_in else f"evals/{name}"}
+
+
+def test_none_is_no_top_level_model_or_benchmark() -> None:
+    content = {"models": ["a.gguf"], "benchmarks": ["demo"], "model": None, "prompts": None}
+    assert list(read_suite(content).specs()) == [("a", "demo")]
