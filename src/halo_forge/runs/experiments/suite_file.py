@@ -99,7 +99,8 @@ class Suite:
         """The run of each model on each benchmark, model by model."""
         if not (self.models and self.benchmarks):
             example = 'models = ["a.gguf", "b.gguf"]' if not self.models else 'benchmarks = ["humaneval"]'
-            raise UserError(f"{self.origin}: a suite needs models and benchmarks; add for example {example}")
+            advice = "replace model with a list, such as" if self.shared.get("model") else "add for example"
+            raise UserError(f"{self.origin}: a suite needs models and benchmarks; {advice} {example}")
         specs = {}
         for model in self.models:
             for benchmark in self.benchmarks:

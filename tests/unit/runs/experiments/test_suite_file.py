@@ -224,6 +224,10 @@ def test_a_scripted_model_is_found_in_the_folder_of_the_suite() -> None:
     [
         ({"models": ["a"]}, 'a suite needs models and benchmarks; add for example benchmarks = ["humaneval"]'),
         ({"benchmarks": ["a"]}, 'a suite needs models and benchmarks; add for example models = ["a.gguf", "b.gguf"]'),
+        (
+            {"model": "a", "prompts": "b"},
+            'a suite needs models and benchmarks; replace model with a list, such as models = ["a.gguf", "b.gguf"]',
+        ),
         ({"modells": []}, "there is no setting 'modells' (did you mean 'models'?)"),
         ({"benchmark": []}, "there is no setting 'benchmark' (did you mean 'benchmarks'?)"),
         ({"models": [{"nme": "a"}]}, "entry 1 of models: there is no setting 'nme' (did you mean 'name'?)"),
