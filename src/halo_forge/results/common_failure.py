@@ -42,7 +42,7 @@ _CRASH = re.compile(rf"^(?:(?={_CRASH_STARTS})|(?:{_CRASH_PLACE})\n)(\S.*)", re.
 _GROUP_MARGIN = re.compile(r"^ +\| ", re.MULTILINE)  # before each line of an ExceptionGroup's traceback
 _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.go:2:8: cannot find … in any of:"
 _BEFORE_REASON = re.compile(  # an error that Python has handled, Java's wrapper of one, or the number of a case
-    r"(?s)\A(?:.*another exception occurred:|.*?ExceptionInInitializerError\nCaused by: |(?:case|test) \d+ of \d+: )"
+    r"(?s)\A(?:.*another exception occurred:|.*?ExceptionInInitializerError\n.*?Caused by: |(?:case|test) \d+ of \d+: )"
 )
 _GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
 

@@ -225,6 +225,11 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
             "ArithmeticException: / by zero",
             "NullPointerException",
         ),
+        (
+            "exit status 1\njava.lang.ExceptionInInitializerError\n\tat Main.main(Main.java:{line})\nCaused by: ",
+            "java.lang.ArithmeticException: / by zero",
+            "java.lang.NullPointerException",
+        ),
         ("ended by SIGABRT\nterminate called after throwing an instance of ", "'std::bad_alloc'", "'std::bad_cast'"),
         ("1 of 2 tests did not pass:\na.T{line}: did not run\n\n", "panic: nil map", "panic: divide by zero"),
         ("1 of 2 tests did not pass\ntests/a.py::test_{entry}: ", "KeyError: 1", "OSError: no"),
