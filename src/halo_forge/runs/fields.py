@@ -162,12 +162,12 @@ def _as_json_value(value: Any) -> object:
 
 
 def several(value: object) -> Any:
-    """The values of a repeatable option as a tuple. A single string or path becomes a tuple of one item."""
+    """The values of a repeatable option as a tuple. A string or path is one item, and a mapping is no list."""
     if isinstance(value, str | os.PathLike):
         return (value,)
     if isinstance(value, set | frozenset):  # its order differs between processes, so the run could not be resumed
         return tuple(sorted(value, key=str))
-    return tuple(value) if isinstance(value, Iterable) else value
+    return tuple(value) if isinstance(value, Iterable) and not isinstance(value, Mapping) else value
 
 
 def comma_separated(value: object) -> list[str]:

@@ -217,3 +217,8 @@ def test_an_empty_date_of_a_data_frame_is_left_out() -> None:
 def test_a_data_frame_loses_the_nulls_in_a_column_of_objects() -> None:
     rows = [{"files": {"a": "1"}}, {"files": {"b": "2"}}]
     assert fields.path_or_rows(pa.Table.from_pylist(rows).to_pandas()) == tuple(rows)
+
+
+@pytest.mark.parametrize("name", ["compile_flags", "stop"])
+def test_a_table_is_not_taken_for_the_list_of_its_keys(name: str) -> None:
+    assert "{'cpp': '-O2'}: give a " in refusal(spec, **{name: {"cpp": "-O2"}})
