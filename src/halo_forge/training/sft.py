@@ -241,6 +241,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
 def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:
     """The identity without what may differ from `other` for the same model, such as how its paths were typed."""
     have_hashes = identity.get("data_sha256") and other.get("data_sha256")
-    data = {"data": None if have_hashes else os.path.normpath(identity.get("data", ""))}
+    normalise = os.path.realpath if os.path.isdir(identity.get("data", "")) else os.path.normpath
+    data = {"data": None if have_hashes else normalise(identity.get("data", ""))}
     model = {"model": None, "base": os.path.realpath(identity["base"])}  # a relative path starts at the current folder
     return identity | data | model | {"settings": identity["settings"] | {"steps": None, "micro_batch": None}}

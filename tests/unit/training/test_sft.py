@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import threading
 from pathlib import Path
@@ -240,6 +241,8 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
 
     place.record.write_text(json.dumps(record | {"asked": asked("folder")}))
     _refuse_other_settings(place, asked("./folder/"))
+    place.record.write_text(json.dumps(record | {"asked": asked(os.path.relpath(tmp_path))}))
+    _refuse_other_settings(place, asked(str(tmp_path)))
 
 
 def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Path) -> None:
