@@ -224,6 +224,10 @@ def test_a_scripted_model_is_found_in_the_folder_of_the_suite() -> None:
     [
         ({"models": ["a"]}, 'a suite needs models and benchmarks; add for example benchmarks = ["humaneval"]'),
         ({"benchmarks": ["a"]}, 'a suite needs models and benchmarks; add for example models = ["a.gguf", "b.gguf"]'),
+        (
+            {"model": "a", "prompts": "b"},
+            'a suite needs models and benchmarks; replace model with a list, such as models = ["a.gguf", "b.gguf"]',
+        ),
         ({"modells": []}, "there is no setting 'modells' (did you mean 'models'?)"),
         ({"benchmark": []}, "there is no setting 'benchmark' (did you mean 'benchmarks'?)"),
         ({"models": [{"nme": "a"}]}, "entry 1 of models: there is no setting 'nme' (did you mean 'name'?)"),
@@ -296,3 +300,34 @@ def test_none_asks_for_the_default_of_any_setting() -> None:
     content = {"models": [{"model": "a.gguf", "engine": None}], "benchmarks": ["demo"], "greedy": None}
     (spec,) = read_suite(content).specs().values()
     assert (spec.engine, spec.greedy) == ("auto", False)
+
+
+@pytest.mark.parametrize(
+    ("key", "name", "is_built_in"),
+    [
+        ("model", "smollm2-135m", True),
+        ("model", "mbpp", False),
+        ("teacher", "smollm2-135m", True),
+        ("teacher", "demo", False),
+        ("prompts", "mbpp", True),
+        ("prompts", "polyglot", True),
+        ("prompts", "swe-bench-lite", True),
+        ("prompts", "smollm2-135m", False),
+        ("data", "demo-train", True),
+        ("agent_program", "aider", True),
+        ("python", "aider", False),
+        ("only", "humaneval", False),
+        ("cluster", "auto", True),
+    ],
+)
+def test_a_built_in_name_hides_a_file_only_for_the_settings_that_take_it(
+    key: str, name: str, is_built_in: bool
+) -> None:
+    Path("evals", name).mkdir(parents=True)
+    Path("evals/s.toml").write_text(f'{key} = "{name}"')
+    assert read_settings("evals/s.toml", [key], "the manual") == {key: name if is_built_in else f"evals/{name}"}
+
+
+def test_none_is_no_top_level_model_or_benchmark() -> None:
+    content = {"models": ["a.gguf"], "benchmarks": ["demo"], "model": None, "prompts": None}
+    assert list(read_suite(content).specs()) == [("a", "demo")]
