@@ -151,22 +151,25 @@ def set_aside(path: Path) -> None:
             path.rename(free_backup_path(path))
 
 
+def check_movable(folder: Path, outputs: Iterable[Output]) -> list[Path]:
+    """The paths that `set_aside_from` would move. Raises `StoreError` if it would refuse. Nothing is written."""
+    paths = [output.path for output in outputs if output.path.parent == folder and output.path.exists()]
+    folder = _real(folder)
+    if paths and os.path.ismount(folder):  # its backup would be on another file system
+        raise StoreError(f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as --output")
+    if paths and Path.cwd().is_relative_to(folder):
+        raise StoreError(f"{folder} cannot be kept aside from within; go up, and give --output from there")
+    return paths
+
+
 def set_aside_from(folder: Path, outputs: Iterable[Output]) -> None:
     """For ``--fresh``: move the declared `outputs` of a locked folder to ``FOLDER.old-1``. Other files stay.
 
     They move in reverse order. So list a record first, and it still identifies the rest if this is interrupted.
     """
-    paths = [output.path for output in outputs if output.path.parent == folder and output.path.exists()]
-    if not paths:
-        return
-    folder = _real(folder)
-    if os.path.ismount(folder):  # its backup would be on another file system
-        raise StoreError(f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as --output")
-    if Path.cwd().is_relative_to(folder):
-        raise StoreError(f"{folder} cannot be kept aside from within; go up, and give --output from there")
-
-    backup = free_backup_path(folder)
-    with store_errors(backup):
-        backup.mkdir()
-        for path in reversed(paths):
-            path.rename(backup / path.name)
+    if paths := check_movable(folder, outputs):
+        backup = free_backup_path(_real(folder))
+        with store_errors(backup):
+            backup.mkdir()
+            for path in reversed(paths):
+                path.rename(backup / path.name)

@@ -31,7 +31,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
-from halo_forge.store.ownership import declare, set_aside_from
+from halo_forge.store.ownership import check_movable, declare, set_aside_from
 from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, remark_lines
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
@@ -126,6 +126,7 @@ def _train(
     paths = SftPaths(Path(spec.output))
     if files.is_locked(paths.root / "run.lock"):  # the trial could take the memory that the other training needs
         raise StoreError(f"another process is writing {paths.root}; wait for it or choose another --output")
+    check_movable(paths.root, training_outputs(paths, exports=exporter is not None) if spec.fresh else ())
 
     style = PromptStyle(spec.prompt_style)
     columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None

@@ -138,6 +138,21 @@ def test_a_second_training_in_a_folder_is_refused_before_it_loads_a_model(tmp_pa
         sft._train(SftSpec(**PLAIN, output=tmp_path), unused, Path("m"), unused, ignore, threading.Event())
 
 
+def test_a_folder_that_cannot_be_kept_aside_is_refused_before_the_trial(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("examples.jsonl").touch()
+    unused: Any = object()
+    with pytest.raises(StoreError, match="cannot be kept aside from within"):
+        sft._train(SftSpec(**PLAIN, output=".", fresh=True), unused, Path("m"), unused, ignore, threading.Event())
+
+    Path("plan.json").touch()
+    spec = RaftSpec(model="smollm2-135m", prompts="demo-train", fresh=True)
+    with pytest.raises(StoreError, match="cannot be kept aside from within"):
+        execute._declare_files(spec, find_model("smollm2-135m"), RunPaths(Path()))
+
+
 def check(root: Path, *reads: Path) -> None:
     declare(reads=reads, writes=training_outputs(SftPaths(root), exports=True))
 

@@ -35,7 +35,7 @@ from halo_forge.runs.outputs import page_output, path_of, safe_name
 from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
-from halo_forge.store.ownership import declare
+from halo_forge.store.ownership import check_movable, declare
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.forgeable import without_forgeable
@@ -158,6 +158,7 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
 
     page = page_output(spec.html, creates=paths.root)
     declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
+    check_movable(paths.root, raft_outputs(paths, exports=False) if spec.fresh else ())
     return path_of(page)
 
 
