@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.runs.identity import FORMAT
@@ -142,18 +143,24 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     """Set aside the scores that depend on a model which is still to be trained, such as one that was deleted."""
     untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
     for cycle in untrained:
-        set_aside_from(cycle.root, phase_outputs(cycle.dev))
+        _set_aside_phase(cycle.dev)
         set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
 
     for cycle in with_outdated_samples(map(paths.cycle, range(1, cycles + 1))):
-        set_aside_from(cycle.root, phase_outputs(cycle.samples))
+        _set_aside_phase(cycle.samples)
         cycle.selection.unlink(missing_ok=True)
 
     for test in paths.tests():
-        outdated = phase_outputs(test.final) if untrained else []  # another cycle may be chosen now
+        if untrained:  # another cycle may be chosen now
+            _set_aside_phase(test.final)
         if not is_complete(paths.sham.root):
-            outdated += phase_outputs(test.sham_result)
-        set_aside_from(test.root, outdated)
+            _set_aside_phase(test.sham_result)
+
+
+def _set_aside_phase(result: Path) -> None:
+    """Rename a phase's files within their folder, which may be a mount point. The run's record goes last."""
+    own = [output.path for output in phase_outputs(result) if output.path.parent == result.parent]
+    files.back_up(RunFiles.of(result), reversed(own))
 
 
 def with_outdated_samples(cycles: Iterable[CyclePaths]) -> list[CyclePaths]:

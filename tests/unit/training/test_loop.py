@@ -359,7 +359,18 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
         file.write_text("{}\n")
     claim(place, now)
     assert final.run.exists() == final.samples.exists() == is_kept
-    assert (tmp_path / "out.old-1" / final.samples.name).exists() != is_kept
+    assert (place.root / f"{final.samples.name}.old-1").exists() != is_kept
+
+
+def test_a_run_gets_more_cycles_in_a_folder_that_cannot_be_kept_aside(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    started = RunFiles.of(begun(tmp_path, done=3).final).run
+    started.write_text("{}\n")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("os.path.ismount", lambda path: True)  # mounting needs privileges
+    claim(RunPaths(Path()), replace(PLAN, cycles=4))
+    assert not started.exists()
 
 
 def test_an_interrupted_final_test_starts_again_if_a_deleted_cycle_is_given_up(tmp_path: Path) -> None:
