@@ -65,6 +65,7 @@ def _parse_layers(value: object) -> tuple[Layers, ...]:
 
 
 _Count = Annotated[int, _must(lambda count: count >= 1, "give 1 or more")]
+_Samples = Annotated[_Count, _must(lambda count: count <= MAX_SAMPLES, f"give at most {MAX_SAMPLES}")]
 _Share = Annotated[float, _must(lambda share: 0 <= share < 1, "give 0 or more, below 1")]
 _Temperature = Annotated[float, _must(lambda value: 0 <= value <= 10, "give 0 to 10")]
 _LearningRate = Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, up to 1")]
@@ -160,8 +161,8 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     """The settings of ``raft train``. ``samples`` and ``temperature`` are those of the dev and test problems."""
 
     cycles: _Count = 2
-    samples: _Count = 8
-    train_samples: Annotated[_Count, _must(lambda count: count <= MAX_SAMPLES, f"give at most {MAX_SAMPLES}")] = 8
+    samples: _Samples = 8
+    train_samples: _Samples = 8
     temperature: _Temperature = 0.7
     train_temperature: _Temperature = 0.8
     top_p: float = 0.95  # stored plans include top_p and max_tokens even if the user did not set them

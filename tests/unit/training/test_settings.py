@@ -37,6 +37,7 @@ def test_a_base_model_with_a_chat_template_can_go_on_with_text() -> None:
         ({"train_gpus": 3}, r"^--batch-size 8 cannot be shared by 3 GPUs"),
         ({"train_gpus": 0}, r"^--train-gpus 0: give 1 or more"),
         ({"train_samples": 2_000_000}, r"^--train-samples 2000000: give at most 1000000"),
+        ({"samples": 2_000_000}, r"^--samples 2000000: give at most 1000000"),
         ({"batch_size": 0}, r"^--batch-size 0: give 1 or more"),
         ({"prompts": "composed", "dev_share": 0.5, "test_share": 0.5}, r"leave nothing to train on"),
         ({"learning_rate": 2.0}, r"^--learning-rate 2"),
