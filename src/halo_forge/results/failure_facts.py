@@ -30,12 +30,14 @@ _DOWNLOAD = re.compile(
         |(?:sudo|env|time|nohup|xargs|uv|\S{0,300}python[\d.]*)(?:[ ]-\w+){0,3})[ ]+){0,6} (?:\S{0,300}/)?
     (?: pip[\d.x]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
         (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-quiet)){0,5}[ ]/  # unless local
-          |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl|(?<!-[rt])(?<!--target)[ ]['"]?\.))
+          |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl
+            |(?<!-[crt])(?<!--target)(?<!--constraint)(?<!--requirement)[ ]['"]?\.))
       | (?:apt|apt-get|apk|yum|dnf|conda|(?:micro)?mamba|uv|poetry|pipenv|pdm|p?npm|yarn|cargo|gem|bundle|composer
           |go(?:[ ]mod)?)[ ]+(?:-\S+[ ]+){0,3}
-        (?:install|update|add|require|sync|tidy|get|fetch|download|c?i)\b(?![ ]\.|[^;&|\n]*--(?:offline|path|help))
-      | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?
-        (?:(?:https?|ftp|git|ssh)://(?!localhost|127\.|0\.0\.0\.0|\[::1\])|git@|(?<!\S)[\w.-]+\.(?:com|org|net)(?![\w.]))
+        (?:install|update|add|require|sync|tidy|get|fetch|download|c?i)\b
+        (?![ ]\.|[^;&|\n]*--(?:offline|local|list|path|help))
+      | (?:curl|wget|git[ ]+clone)(?![^;&|\n]{0,300}(?:[ '"@]|//)(?:localhost|127\.|0\.0\.0\.0|\[::1\]))
+        [ ][^;&|\n]{0,300}?(?:(?:https?|ftp|git|ssh)://|git@|(?<!\S)[\w.-]+\.(?:com|org|net)(?![\w.]))
       | git[ ]+(?:-C[ ]\S+[ ]+)?(?:fetch|pull|ls-remote)\b
     )""",
     re.MULTILINE | re.VERBOSE,
