@@ -267,7 +267,7 @@ class Summary:
             common_failure=self._failures.most_common(has_options=has_sampling_options(run)),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
-            judged_by=judged_by([tally.problem for tally in tallies]),
+            judged_by=judged_by([tally.problem for tally in scored or tallies]),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems=problems,
             run=run,

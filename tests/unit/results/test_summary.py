@@ -143,7 +143,12 @@ def test_tokens_are_unknown_as_soon_as_one_is() -> None:
 )
 def test_judged_by(tests: tuple[bool, bool], word: str) -> None:
     problems = [problem(str(n), tests=t) for n, t in enumerate(tests)]
-    assert report(problems, [judged("0", 0, A)], (1,)).judged_by == word
+    assert report(problems, [judged("0", 0, A), judged("1", 0, A)], (1,)).judged_by == word
+
+
+def test_a_problem_with_unreadable_tests_is_not_judged_by_compiling() -> None:
+    problems = [problem("a"), Problem("b", "p", Language.PYTHON, fault="the tests are not JSON")]
+    assert report(problems, [judged("a", 0, A), judged("b", 0, J)], (1,)).judged_by == "tests"
 
 
 def test_a_notebook_states_no_samples_for_a_file_with_only_totals() -> None:
