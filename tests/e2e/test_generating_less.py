@@ -58,3 +58,11 @@ def test_lengths_that_do_not_fit_the_context_are_left_out(halo: CommandLine, sma
     result = halo.json("r.json")
     assert (answer.status, result["total"], result["missing"], result["unscored"]) == (0, 32, 0, 0)
     assert "none fits the context of 256" in halo(*run, "--engine-option", "context=256").complaint
+
+
+def test_a_problem_that_cannot_be_judged_has_no_programs_to_change(halo: CommandLine) -> None:
+    tests = {"inputs": [""], "outputs": [""]}
+    halo.write("p.jsonl", *({"id": name, "question": name.strip("_"), "input_output": tests} for name in ("add", "_")))
+    answer = "```python\nprint(input())\n```\nThis program prints the line that it has read."
+    halo.write("answers.jsonl", {"problem_id": "add", "text": answer, "n_tokens": 40})
+    assert "changed 0 of 2 programs" in halo(*RUN, "--prompts", "p.jsonl", "--samples", "2").out

@@ -288,7 +288,7 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         yield Text(f"tokens and cost are estimates: {closed_streams} closed before the server had sent its counts")
     if (after := result.after_code) is not None and tokens.completion:
         share = after.tokens / tokens.completion
-        changed = f"{after.other_programs:,} of {pluralise(result.samples.total + result.unscored, 'program')}"
+        changed = f"{after.other_programs:,} of {pluralise(result.generated_samples, 'program')}"
         changed += f" ({after.other_programs_passed:,} of them passed)" if after.other_programs else ""
         if share >= _AFTER_CODE_THRESHOLD:
             yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {changed}")
