@@ -59,6 +59,7 @@ from halo_forge.training.sft_rows import (
     Columns,
     Row,
     UnreadableRow,
+    UnusableRow,
     chatml_messages,
     continued,
     has_answers,
@@ -71,10 +72,6 @@ _MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is mi
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
     r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n)?"
 )
-
-
-class _UnusableRow(Exception):
-    """A row has no prompt or no answer, or is too long. Most published files have a few."""
 
 
 def _validate_json(value: JSONObject) -> JSONObject:
@@ -230,7 +227,7 @@ class _Reader:
             absent.difference_update(row.names)
             try:
                 encoded = Encoded() if row.is_bad() else self._encode(row)
-            except _UnusableRow as error:
+            except UnusableRow as error:
                 unusable.append(self.source.invalid(row.with_own_names(str(error)), record))
                 continue
             except (UnreadableRow, Unlearnable, ValidationError) as error:
@@ -266,20 +263,20 @@ class _Reader:
         if "messages" in data:
             encoded = self._conversation(data)
         elif blank := next((key for key, value in data.items() if is_blank(value)), None):
-            raise _UnusableRow(row.about_blank(blank))
+            raise UnusableRow(row.about_blank(blank))
         else:
             texts = TextsRecord.model_validate(data)
             encoded = self._text(texts.text) if texts.text else self._pair(texts.prompt, texts.completion)
         if (length := encoded.longest) > self.max_length:
             what = f"an answer has {length} tokens with its prompt, and the model was made for {self.max_length}"
-            raise _UnusableRow(f"{what}; leave it out")
+            raise UnusableRow(f"{what}; leave it out")
         return encoded
 
     def _pair(self, prompt: str, completion: str) -> Encoded:
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
         elif is_blank(without_end(self.tokenizer, completion)):
-            raise _UnusableRow("the answer has only an end token; leave the row out")
+            raise UnusableRow("the answer has only an end token; leave the row out")
         elif self._is_in_own_template(prompt):
             tokens, start = self.tokenizer.encode_answer(prompt), self._template_start
             if tokens[0] != start and (with_bos := self.tokenizer.encode_text(prompt))[0] == start:
@@ -310,7 +307,7 @@ class _Reader:
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation({"messages": messages})
         if is_blank(body := without_end(self.tokenizer, text)):
-            raise _UnusableRow("'text' has only an end token; leave the row out")
+            raise UnusableRow("'text' has only an end token; leave the row out")
         first, *rest = self._raw_tokens(text)
         answer = with_end(self.tokenizer, rest) if body == text else tuple(rest)
         return Encoded([Example((first,), answer)], fingerprints=[_raw_fingerprint(text)])
@@ -358,11 +355,11 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord])
     answers = [position for position, message in enumerate(messages) if message.role == "assistant" and position > 0]
     if not answers:
         what = "no message is an answer (an assistant message after another one)"
-        raise _UnusableRow(f"{what}; add one, or leave the line out")
+        raise UnusableRow(f"{what}; add one, or leave the line out")
     if all(is_blank(message.content) for message in messages[: answers[-1]]):
-        raise _UnusableRow("every message before the answer is empty; add a question, or leave the row out")
+        raise UnusableRow("every message before the answer is empty; add a question, or leave the row out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
         if is_blank(without_end(tokenizer, messages[position].content)) and not messages[position].tool_calls:
-            raise _UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
+            raise UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

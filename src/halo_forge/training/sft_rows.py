@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from halo_forge.errors import UserError, quote
-from halo_forge.models.messages import as_objects, parse_if_json
+from halo_forge.models.messages import as_object, as_objects, parse_if_json
 from halo_forge.types import JSONObject
 
 _CONVERSATIONS = ("messages", "conversations", "conversation")
@@ -50,6 +50,10 @@ TURN_START = re.compile(  # how the common chat templates start, perhaps after B
 
 class UnreadableRow(UserError):
     """A row cannot be converted. The caller adds its place to the message."""
+
+
+class UnusableRow(Exception):
+    """A row has no prompt or no answer, or is too long. Most published files have a few."""
 
 
 class Columns(NamedTuple):
@@ -260,6 +264,8 @@ def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
         if completion[start:end] == prompt:
             prompt, completion = completion[:end], completion[end:]
             break
+    if all(as_object(turn).get("role") in ("system", "user", "tool") for turn in completion):
+        raise UnusableRow("'completion' adds no assistant message to the prompt; add one, or leave the row out")
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
 
 
