@@ -122,6 +122,8 @@ class Row:
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
             asked = self._turns("user", question, self._origins["prompt"])
+            if not _is_message_list(question):  # an error about the conversation has to name the other column
+                self._origins["prompt"] = self._origins["completion"]
             return self._conversation(continued(asked, self._turns("assistant", answer, self._origins["completion"])))
         if not (isinstance(question, str) and isinstance(answer, str)):
             raise UnreadableRow(f"the {'answer' if isinstance(question, str) else 'prompt'} is no text; {NAME_COLUMNS}")
@@ -155,9 +157,6 @@ class Row:
             return quote(place)
         return quote(f"{place}.{_SHAREGPT_KEYS.get(key, key) if turn.get('from') and key not in turn else key}")
 
-    def _spelled(self, names: Sequence[str]) -> str:
-        return " + ".join(self.names[name] for name in names)
-
     def _present(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if name in self.unread]
 
@@ -184,13 +183,13 @@ class Row:
         if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if not names:
-            self._origins["completion"] = self._spelled(columns[:1])
+            self._origins["completion"] = self.names[columns[0]] if columns else ""
             return "" if columns else None
         # One column may be an excerpt of another, such as its code. Otherwise `output` may be what the code prints.
         texts = {name: str(self._cells[name]).strip() for name in names}
         longest = max(names, key=lambda name: len(texts[name]))
         if other := next((name for name in names if texts[name] not in texts[longest]), None):
-            what = f"both '{longest}' and '{other}' may be the answer"
+            what = f"both '{self.names[longest]}' and '{self.names[other]}' may be the answer"
             raise UnreadableRow(f"{what}; rename the right one to 'completion'")
         self._origins["completion"] = self.names[longest]
         match answer := self._take(longest):
@@ -212,9 +211,10 @@ class Row:
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
         names += self._present(_DETAILS)
         if len(names) > 1 and (other := next((name for name in names if not isinstance(self._cells[name], str)), None)):
-            raise UnreadableRow(f"'{other}' is no text; {NAME_COLUMNS}")
-        empty = [name for name in (*_QUESTIONS, "prompt", "text", *_DESCRIPTIONS) if name in self.names]
-        self._origins["prompt"] = self._spelled(names or empty[:1])
+            raise UnreadableRow(f"'{self.names[other]}' is no text; {NAME_COLUMNS}")
+        usual = (*_QUESTIONS, "prompt", "text", *_DESCRIPTIONS)
+        empty = [name for name in usual if name in self.names and name not in self.unread]
+        self._origins["prompt"] = " + ".join(self.names[name] for name in names or empty[:1])
         if len(names) == 1:
             return self._take(names[0])
         return "\n\n".join(dict.fromkeys(map(self._take, names))) or self._cells.get("prompt")

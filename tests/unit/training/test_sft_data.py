@@ -460,6 +460,9 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": [], "completion": "a"}, "'prompt' is empty"),
         ({"prompt": "", "context": "c", "completion": "a"}, "'prompt' is empty"),
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
+        ({"title": "t", "description": "q", "python": "a"}, "'prompt' is missing; to use 'title', 'description', 'py"),
+        ({"question": "q", "Input": [1], "output": "a"}, "'Input' is no text"),
+        ({"question": "q", "Code": "print(1 + 1)", "Output": "2"}, "both 'Code' and 'Output' may be the answer"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "the answer is no text; give --prompt-columns"),
         ({"instruction": "q", "response": ["a", "b"], "system": "s"}, "the answer is no text; give --prompt-columns"),
@@ -561,6 +564,8 @@ def test_messages_for_a_base_model(file: Callable[..., str]) -> None:
         read(file({"messages": TURNS}), BASE)
     with pytest.raises(SampleFileError, match=r"'prompt' has a conversation, .*; otherwise give texts"):
         read(file({"prompt": TURNS[:2], "completion": TURNS[2:3]}), BASE)
+    with pytest.raises(SampleFileError, match="'output' has a conversation"):
+        read(file({"question": "q", "output": TURNS[2:3]}), BASE)
 
 
 @pytest.mark.parametrize("lines", [(), ("", " "), ("[]",)])
