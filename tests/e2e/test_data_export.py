@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import threading
 import tracemalloc
@@ -15,7 +16,7 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
-from e2e.conftest import CommandLine
+from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge.problems import load_problems
 from halo_forge.problems.benchmarks import DATA_SETS
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
@@ -48,6 +49,7 @@ SCRIPT = [
     {"problem_id": "neg", "text": NEGATED.replace("-x", "x")},
     {"problem_id": "neg", "text": NEGATED, "try": 2},
 ]
+EXPORT = f"{shlex.quote(str(HALO_FORGE))} data export"
 RUN = ("benchmark", "run", "-m", "scripted:script.jsonl", "-p", "mine.jsonl", "-n", "5")
 
 
@@ -232,6 +234,16 @@ def test_a_set_is_found_in_a_subfolder_beside_another_of_its_name(halo: CommandL
     done = halo("data", "export", "results/my-set.json", "--format", "sft", "-o", "sft.jsonl")
     assert done.status == 0, done.err
     assert halo.lines("sft.jsonl")[0]["messages"][0]["content"] == problem["prompt"]
+
+
+def test_one_pipe_gives_the_problems_of_several_results(halo: CommandLine) -> None:
+    halo.write("mine.jsonl", ADD, NEG)
+    for name, answer in (("add", RIGHT), ("neg", NEGATED)):
+        halo.write("answers.jsonl", {"task_id": name, "solution": answer})
+        halo("benchmark", "score", "answers.jsonl", "-p", "mine.jsonl", "-o", f"{name}.json")
+    done = halo.shell(f"cat mine.jsonl | {EXPORT} add.json neg.json -p /dev/stdin -o sft.jsonl")
+    assert done.status == 0, done.err
+    assert [row["problem_id"] for row in halo.lines("sft.jsonl")] == ["add", "neg"]
 
 
 def test_an_answer_that_looks_up_the_tests_of_its_prompt_is_not_exported(halo: CommandLine) -> None:

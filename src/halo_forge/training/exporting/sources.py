@@ -9,9 +9,10 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import cache, partial
 from itertools import chain, islice
 from pathlib import Path
 
@@ -22,7 +23,8 @@ from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
-from halo_forge.problems.registry import SET_FILE, is_known_set, names, set_name
+from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
+from halo_forge.problems.selection import Selection
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, lacks_tries, with_stored_ids
 from halo_forge.results.find import entries_under
@@ -44,6 +46,7 @@ _ADVICE = "give the --prompts that it was measured on, as a path or a name"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
+_Read = Callable[[str], ProblemSet]  # loads at least the needed problems of a set
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,13 +74,15 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
             raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
     sources = []
+    load_once = cache(load)  # --prompts may be a pipe, so it is read for all results at once
     for result in results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
         if ids and lacks_tries(result, files := files_of_result(result)):
             listener(Note(f"warning: tries that are missing from {quote_path(str(files.tries))} are not exported"))
         if ids:
-            sources.append(ResultSource(result, _problems_of(result, ids, spec, listener)))
+            read = partial(load_once, selection=Selection(needed=frozenset(ids if spec.prompts is None else chosen)))
+            sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener)))
     if not sources:
         what = "a judged sample" if only is None else f"a judged problem of --only {spec.only}"
         raise UserError(f"found no result with {what}, so there is nothing to export")
@@ -123,7 +128,7 @@ def _check_exportable(result: Result) -> None:
         raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
 
 
-def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Listener) -> ProblemSet:
+def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, listener: Listener) -> ProblemSet:
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
     name = str(result.setting("problems", "name"))
     named = list(_candidate_sets(result, name)) if spec.prompts is None else [str(spec.prompts)]
@@ -131,7 +136,7 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Lis
     failure: UserError | None = None
     for prompts in chain(named, found):
         try:
-            problem_set = _load_matching(result, prompts, ids)
+            problem_set = _load_matching(result, prompts, ids, read)
         except UserError as error:
             if prompts in named:  # a file that only has the same name may be anything
                 failure = failure or error
@@ -140,11 +145,11 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec, listener: Lis
     raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {_ADVICE}")
 
 
-def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
+def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) -> ProblemSet:
     path = quote_path(result.path)
     verifier = str(result.setting("verifier"))
     with convert_errors(ProblemFileError, to=ProblemFileError, prefix=f"the problems of {path}"):
-        problem_set = adapt_to_verifier(in_language_of(verifier, load_problems(prompts, only=ids)), verifier, ignore)
+        problem_set = adapt_to_verifier(in_language_of(verifier, read(prompts).only(ids)), verifier, ignore)
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash != problem.hash:
