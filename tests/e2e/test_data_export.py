@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import shutil
 import threading
@@ -244,6 +245,15 @@ def test_one_pipe_gives_the_problems_of_several_results(halo: CommandLine) -> No
     done = halo.shell(f"cat mine.jsonl | {EXPORT} add.json neg.json -p /dev/stdin -o sft.jsonl")
     assert done.status == 0, done.err
     assert [row["problem_id"] for row in halo.lines("sft.jsonl")] == ["add", "neg"]
+
+
+def test_the_pipe_that_a_run_has_read_is_not_waited_for(halo: CommandLine) -> None:
+    problems = halo.write("piped.jsonl", ADD)
+    halo.write("answers.jsonl", {"task_id": "add", "solution": RIGHT})
+    halo("benchmark", "score", "answers.jsonl", "-p", "piped.jsonl", "-o", "run.json")
+    problems.unlink()
+    os.mkfifo(problems)
+    assert "found no set piped" in halo("data", "export", "run.json", "-o", "sft.jsonl").complaint
 
 
 def test_an_answer_that_looks_up_the_tests_of_its_prompt_is_not_exported(halo: CommandLine) -> None:

@@ -161,7 +161,7 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name."""
     recorded = os.path.expanduser(str(result.setting("prompts") or ""))  # earlier versions stored only the name
     is_fetched = result.setting("problems", "revision") is not None  # a missing file must not be sought on the hub
-    if recorded and (is_fetched or os.path.exists(recorded)):
+    if recorded and (is_fetched or os.path.isfile(recorded) or os.path.isdir(recorded)):  # a pipe would block
         yield recorded
     if (match := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
         yield f"{match[1]}:{match[2]}"
@@ -174,7 +174,8 @@ def _files_named(name: str, result: Path) -> Iterator[str]:
     folder = Path(os.path.abspath(result)).parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
         for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
-            if name in (set_name(path.name), set_name(stem(path.name))):
+            has_name = name in (set_name(path.name), set_name(stem(path.name)))
+            if has_name and (os.path.isfile(path) or os.path.isdir(path)):
                 yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
 
 
