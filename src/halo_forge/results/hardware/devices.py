@@ -27,7 +27,6 @@ J_PER_WH = 3600.0
 MIN_COVERAGE = 0.99  # the share of the time that has to be measured for a figure to be reported
 MAX_POINTS = 120  # points per chart; a run with more sessions gets one point per session
 _DIGITS = 3
-_Column = list[float | None]
 
 
 def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
@@ -152,12 +151,12 @@ def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, fl
     return f"{round(missing_s[worst], 3)} of {round(work_s[worst], 3)} s of session {worst} were not measured; {why}"
 
 
-def chart_columns(sessions: Sequence[Session]) -> dict[str, _Column | None]:
+def chart_columns(sessions: Sequence[Session]) -> dict[str, list[float | None] | None]:
     """The time series for the hardware chart, by name. A series without any data is ``None``."""
     timelines: list[tuple[Session, Sequence[Slice]]] = [(session, session.slices) for session in sessions]
     while sum(len(slices) for _, slices in timelines) > MAX_POINTS and any(len(slices) > 1 for _, slices in timelines):
         timelines = [(session, merge_pairs(slices)) for session, slices in timelines]
-    columns: dict[str, _Column] = {}
+    columns: dict[str, list[float | None]] = {}
     for name, value_of in _SERIES_FUNCTIONS.items():
         values = (value_of(session, period) for session, slices in timelines for period in slices)
         columns[name] = [None if value is None else round(value, _DIGITS) for value in values]
