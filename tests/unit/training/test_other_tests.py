@@ -178,7 +178,7 @@ def test_an_export_does_not_blame_a_folder_with_the_name_of_its_set(
     monkeypatch.chdir(tmp_path)
     measured = result("results/run", [(1, 1)], {"problems": {"name": "mine"}})
     with pytest.raises(UserError, match=r"found no set mine .*; give the --prompts"):
-        sources._problems_of(measured, ["a"], ExportSpec(sources=["run.json"], output="x.jsonl"), ignore)
+        sources._problems_of(measured, ["a"], load_problems, ExportSpec(sources=["run.json"], output="x.jsonl"), ignore)
 
 
 def test_an_export_searches_the_parent_of_a_folder_above(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -202,7 +202,7 @@ def test_an_export_recognises_the_problems_of_a_verifier_that_only_compiles() ->
     (judged,) = adapt_to_verifier(load_problems("demo-train", 1), "mingw", ignore).problems
     counts = {judged.id: {"n": 1, "c": 1, "hash": judged.hash}}
     measured = changed(result("run", [(1, 1)], {"verifier": "mingw"}), problems=counts)
-    assert sources._load_matching(measured, "demo-train", [judged.id]).problems == (judged,)
+    assert sources._load_matching(measured, "demo-train", [judged.id], load_problems).problems == (judged,)
 
 
 def test_a_failed_model_export_does_not_block_its_folder(tmp_path: Path) -> None:
