@@ -460,6 +460,9 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": [], "completion": "a"}, "'prompt' is empty"),
         ({"prompt": "", "context": "c", "completion": "a"}, "'prompt' is empty"),
         ({"prompt": [MESSAGE], "chosen": TURNS[2:3]}, "'completion' is missing; to use 'chosen', give"),
+        ({"title": "t", "description": "q", "python": "a"}, "'prompt' is missing; to use 'title', 'description', 'py"),
+        ({"question": "q", "Input": [1], "output": "a"}, "'Input' is no text"),
+        ({"question": "q", "Code": "print(1 + 1)", "Output": "2"}, "both 'Code' and 'Output' may be the answer"),
         ({"topic": "q"}, "'prompt' is missing; to use 'topic', give --prompt-columns and --answer-columns"),
         ({"instruction": "q", "response": ["a", "b"]}, "the answer is no text; give --prompt-columns"),
         ({"instruction": "q", "response": ["a", "b"], "system": "s"}, "the answer is no text; give --prompt-columns"),
@@ -493,6 +496,10 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": "q", "completion": " \n"}, "'completion' is empty"),
         ({"prompt": "q", "completion": "\0"}, "'completion' holds a NUL character"),
         ({"prompt": "q", "completion": "\ud800"}, "'completion' holds half of a surrogate pair"),
+        ({"prompt": TURNS[:3], "completion": TURNS[3:4]}, "'completion' adds no assistant message"),
+        ({"prompt": TURNS, "output": TURNS}, "'output' adds no assistant message"),
+        ({"prompt": chatml(*TURNS[:3]), "completion": chatml(TURNS[3])}, "'completion' adds no assistant message"),
+        ({"prompt": TURNS[:4], "completion": [{"role": "bot", "content": "a"}]}, "'completion[0].role' must be"),
         ({"messages": []}, "no message is an answer"),
         ({"id": 1, "messages": [], "tools": TOOLS}, "no message is an answer"),
         ({"messages": [MESSAGE]}, "no message is an answer"),
@@ -557,6 +564,8 @@ def test_messages_for_a_base_model(file: Callable[..., str]) -> None:
         read(file({"messages": TURNS}), BASE)
     with pytest.raises(SampleFileError, match=r"'prompt' has a conversation, .*; otherwise give texts"):
         read(file({"prompt": TURNS[:2], "completion": TURNS[2:3]}), BASE)
+    with pytest.raises(SampleFileError, match="'output' has a conversation"):
+        read(file({"question": "q", "output": TURNS[2:3]}), BASE)
 
 
 @pytest.mark.parametrize("lines", [(), ("", " "), ("[]",)])
