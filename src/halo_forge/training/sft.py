@@ -124,8 +124,7 @@ def _train(
         raise UserError(f"--data {spec.data} is the output of a run; write training data with halo-forge data export")
 
     paths = SftPaths(Path(spec.output))
-    if files.is_locked(paths.root / "run.lock"):  # the trial could take the memory that the other training needs
-        raise StoreError(f"another process is writing {paths.root}; wait for it or choose another --output")
+    done_marker.refuse_if_locked(paths.root)
 
     style = PromptStyle(spec.prompt_style)
     columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None

@@ -138,6 +138,17 @@ def test_a_second_training_in_a_folder_is_refused_before_it_loads_a_model(tmp_pa
         sft._train(SftSpec(**PLAIN, output=tmp_path), unused, Path("m"), unused, ignore, threading.Event())
 
 
+def test_a_second_raft_run_in_a_folder_is_refused_before_it_loads_a_model(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    done_marker.lock_directory(tmp_path)
+    monkeypatch.setattr(execute, "_checked_problems", lambda *_, **__: None)
+    monkeypatch.setattr(execute, "download_model", lambda source, *_: source)
+    spec = RaftSpec(model="smollm2-135m", prompts="demo-train", output=tmp_path)
+    with pytest.raises(StoreError, match="another process is writing"):
+        execute.execute(spec, ignore, threading.Event())
+
+
 def check(root: Path, *reads: Path) -> None:
     declare(reads=reads, writes=training_outputs(SftPaths(root), exports=True))
 

@@ -36,6 +36,7 @@ from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import declare
+from halo_forge.training.done_marker import refuse_if_locked
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.forgeable import without_forgeable
@@ -106,6 +107,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     # Download first: the output path depends on the resolved name.
     source = download_model(find_model(str(spec.model)), listener, cancel)
     paths = RunPaths(_output(spec, source.name))
+    refuse_if_locked(paths.root)
     report_path = _declare_files(spec, source, paths)
     spec, problems = _fit_to_run(spec, problems, learned_by(source), paths, listener)
     base = trainable(source, listener, cancel)
