@@ -201,6 +201,16 @@ def test_a_teacher_is_never_where_the_new_models_go(tmp_path: Path, name: str) -
         execute._declare_files(spec, find_model("smollm2-135m"), paths)
 
 
+@pytest.mark.parametrize(
+    ("name", "says"), [("x" * 300, "name too long"), ("file/x", "is a file")], ids=["long", "file"]
+)
+def test_a_raft_folder_that_cannot_be_made_is_refused_at_once(tmp_path: Path, name: str, says: str) -> None:
+    (tmp_path / "file").touch()
+    spec = RaftSpec(model="smollm2-135m", prompts="demo-train")
+    with pytest.raises(UserError, match=says):
+        execute._declare_files(spec, find_model("smollm2-135m"), RunPaths(tmp_path / name))
+
+
 def test_data_that_would_be_replaced(tmp_path: Path) -> None:
     check(tmp_path, tmp_path / "answers.jsonl")
     with pytest.raises(StoreError, match="would replace"):

@@ -31,7 +31,7 @@ from halo_forge.runs.inputs import download_model, read_ids, trainable
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
-from halo_forge.runs.outputs import page_output, path_of, safe_name
+from halo_forge.runs.outputs import check_writable, page_output, path_of, safe_name
 from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
@@ -158,6 +158,7 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
     if source.path is not None and missing_download(source) is None and source.path.is_dir():
         reads += resolve(source.path).directories
 
+    check_writable(paths.root, str(paths.root))
     page = page_output(spec.html, creates=paths.root)
     declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
     return path_of(page)

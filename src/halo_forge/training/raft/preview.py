@@ -25,7 +25,6 @@ from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.inputs import refuse_untrainable
-from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request, estimated_tokens
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
@@ -214,7 +213,6 @@ def dry_run_preview(setup: Setup) -> DryRun:
             teacher_source = find_model(plan.teacher.model, settings.engine)
             teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
         downloads += missing
-    check_writable(paths.root, str(paths.root))
     if fresh or not paths.cycle(1).figures.exists():  # as in `preflight`
         check_enough_steps(plan)
     notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
