@@ -71,7 +71,7 @@ def _by_step(results: list[Result]) -> list[Result]:
 
 
 def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
-    if not folder.is_dir():
+    if not os.path.isdir(folder):
         raise ModelError(f"there is no folder {quote_path(str(folder))}; give the trainer's output folder")
     found = [path for path in folder.glob("checkpoint-*") if step_of(path) is not None and path.is_dir()]
     if not (checkpoints := sorted(found, key=lambda path: step_of(path) or 0)):
@@ -96,11 +96,11 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
 
 
 def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
-    """The results in `folder` of this run's checkpoints that the trainer has deleted (``save_total_limit``)."""
+    """The results in `folder` of this run's checkpoints that are skipped, or deleted (``save_total_limit``)."""
     run = Path([*suite.models.values()][-1]["model"]).parent
     results = []
     for file in folder.glob("checkpoint-*.json"):
-        if step_of(Path(file.stem)) is None or file.stem in suite.models or (run / file.stem).exists():
+        if step_of(Path(file.stem)) is None or file.stem in suite.models:
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([str(file)]).results[0]
@@ -115,7 +115,8 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: List
     kept = []
     for result in _stored_without_checkpoint(suite, Path(latest.path).parent):
         is_usable = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
-        if is_usable and not obstacles([latest, result]):
+        is_deleted = not os.path.exists(os.path.expanduser(result.setting("model", "source")))
+        if is_deleted and is_usable and not obstacles([latest, result]):
             kept.append(result)
     if kept:
         names = ", ".join(result.name for result in _by_step(kept))

@@ -57,7 +57,12 @@ def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
 
 @pytest.mark.parametrize(
     ("folder", "hint"),
-    [(".", "give a run's folder, such as out"), ("out/checkpoint-1", "the folder above it"), ("no", "no folder")],
+    [
+        (".", "give a run's folder, such as out"),
+        ("out/checkpoint-1", "the folder above it"),
+        ("no", "no folder"),
+        pytest.param("x" * 300, "no folder", id="too long"),
+    ],
 )
 def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
     checkpoint(1)
@@ -138,6 +143,11 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
         measured(200, lambda event: cancel.set() if isinstance(event, Planned) else None, fresh=True)
     cancel.clear()
     assert measured(200) == ["checkpoint-200"]
+
+    # The next training is still writing checkpoint-200, which is therefore not in the suite.
+    assert measured(100) == measured(100, fresh=True) == ["checkpoint-100"]
+    shutil.rmtree("out/checkpoint-200")
+    assert measured(100) == ["checkpoint-100"]
 
 
 def stored(name: str, source: str, samples: int = 1) -> Result:
