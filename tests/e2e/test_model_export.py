@@ -23,7 +23,7 @@ import transformers
 
 from e2e.conftest import CommandLine
 from halo_forge._util.child import Child
-from halo_forge.errors import ModelError, StoreError, UserError
+from halo_forge.errors import JudgedDifferently, ModelError, StoreError, UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
 from halo_forge.models.gguf_export.modelfile import go_template
@@ -156,6 +156,31 @@ def test_a_mistake_in_the_check_is_found_before_the_conversion(
     with pytest.raises(UserError, match=says):
         export_model(spec, ExportCheck.of("composed:60", {"margin": 50, **options}), print, threading.Event())
     assert os.listdir(tmp_path) == []
+
+
+def test_a_mistake_in_the_check_of_another_tools_file_sets_nothing_aside(
+    model: Path, made: ModelExport, tmp_path: Path
+) -> None:
+    export(model, tmp_path / "out", gguf=made.gguf)
+    spec = ModelExportSpec(model=model, gguf=made.gguf, output=tmp_path / "out", fresh=True)
+    check = ExportCheck.of("composed:60", {"margin": 50, "verifier": "nope"})
+    with pytest.raises(UserError, match="unknown verifier"):
+        export_model(spec, check, print, threading.Event())
+    assert os.listdir(tmp_path) == ["out"]
+
+
+def test_a_check_with_another_judge_keeps_its_answers(
+    model: Path, made: ModelExport, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def decide(models: object, prompts: str, settings: DecideSettings, *_: object) -> object:
+        if not settings.rejudge:
+            raise JudgedDifferently("judge them again with --rejudge")
+        return settings.output
+
+    monkeypatch.setattr("halo_forge.training.exporting.model.decide", decide)
+    spec = ModelExportSpec(model=model, gguf=made.gguf, output=tmp_path)
+    check = ExportCheck.of("composed:60", {"margin": 50})
+    assert export_model(spec, check, print, threading.Event()).decision == str(tmp_path / "check")
 
 
 @pytest.mark.parametrize("kept_bytes", [0, -5000])

@@ -14,7 +14,7 @@ from typing import Any
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.comparison.decision import Decision
-from halo_forge.errors import ModelError, StoreError, UserError
+from halo_forge.errors import JudgedDifferently, ModelError, StoreError, UserError
 from halo_forge.models import hub
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import Checkpoint, resolve
@@ -114,7 +114,7 @@ def export_model(
     needs_conversion = spec.gguf is None and (spec.fresh or not _is_complete(gguf))
     if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
-    if needs_conversion and check is not None:  # find a wrong --verifier or --python now; nothing is written
+    if check is not None and (needs_conversion or spec.fresh):  # find a wrong --verifier or --python before any write
         options = check.settings.run_settings() | {"output": folder / _CHECK / f"{name}.json", "fresh": True}
         run = RunSpec.model_validate(options | {"prompts": check.prompts, "model": spec.model})
         with waiting(listener, "checking the options of --check"):
@@ -145,7 +145,11 @@ def export_model(
         listener(Note("the prompts are the same; the check starts"))
         check_settings: JSONObject = {"output": folder / _CHECK, "model_name": (source.name, name)}
         settings = DecideSettings(**check.settings.given() | check_settings)
-        decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
+        try:
+            decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
+        except JudgedDifferently:  # its advice is --rejudge, which this command lacks
+            settings = settings.model_copy(update={"rejudge": True})
+            decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
     return ModelExport(name, gguf, comparison, folder / _MODELFILE, decision)
 
 
