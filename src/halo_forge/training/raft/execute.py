@@ -71,7 +71,6 @@ from halo_forge.version import PROMPT_REVISION
 _DEMO_MAX_TOKENS = 1024  # some reference solutions of the set "demo" exceed the default limit
 # The demo only shows that everything works. So it is short, and has something to learn even if nothing is solved.
 _DEMO_DEFAULTS: JSONObject = {"samples": 4, "train_samples": 1, "epochs": 1.0, "references": References.UNSOLVED}
-_RAFT_OUTPUT = "models/raft"
 _Spec = RaftSpec | FullSpec
 
 
@@ -130,8 +129,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         listener(Note(f"report   {report_path}"))
     records = partial(raft_records, read_run(summary), summary=paths.summary)
     track(spec.track, RunFiles.of(paths.summary), records, listener, cancel)
-    test_files = [str(path) for path in (paths.baseline, paths.final) if path.exists()]
-    results = load_results(test_files).results if test_files else []
+    results = load_results([path for path in (paths.baseline, paths.final) if path.exists()]).results
     return TrainingResult(chosen_cycle.final_model, paths.summary, summary, *results)
 
 
@@ -344,7 +342,7 @@ def _output(spec: _Spec, model_name: str) -> Path:
     if spec.output is not None:
         return Path(spec.output)
     if isinstance(spec, RaftSpec):
-        return Path(_RAFT_OUTPUT)
+        return Path("models", "raft")
     return Path("results", f"full-{safe_name(model_name, str(spec.prompts))}")
 
 
