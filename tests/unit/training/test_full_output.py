@@ -121,6 +121,7 @@ def test_other_settings_are_refused_before_the_trial(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
 ) -> None:
     run_raft(request(tmp_path / "out"))
+    (tmp_path / "out/run.lock").unlink()  # the lock lasts as long as this process
     monkeypatch.setattr(execute, "preflight", lambda *_: slow.append("trial"))
     with pytest.raises(UserError, match="max_tokens: 512 there, 9 now"):
         run_raft(request(tmp_path / "out", max_tokens=9))
