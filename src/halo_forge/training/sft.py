@@ -27,6 +27,7 @@ from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.inputs import download_model, trainable
+from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences, join_differences
@@ -124,8 +125,8 @@ def _train(
         raise UserError(f"--data {spec.data} is the output of a run; write training data with halo-forge data export")
 
     paths = SftPaths(Path(spec.output))
-    if files.is_locked(paths.root / "run.lock"):  # the trial could take the memory that the other training needs
-        raise StoreError(f"another process is writing {paths.root}; wait for it or choose another --output")
+    check_writable(paths.root, str(paths.root))
+    done_marker.refuse_if_locked(paths.root)
     check_movable(paths.root, training_outputs(paths, exports=exporter is not None) if spec.fresh else ())
 
     style = PromptStyle(spec.prompt_style)

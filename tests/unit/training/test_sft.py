@@ -154,6 +154,17 @@ def test_a_folder_that_cannot_be_kept_aside_is_refused_before_the_trial(
         execute._declare_files(spec, find_model("smollm2-135m"), RunPaths(Path()))
 
 
+def test_a_second_raft_run_in_a_folder_is_refused_before_it_loads_a_model(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    done_marker.lock_directory(tmp_path)
+    monkeypatch.setattr(execute, "_checked_problems", lambda *_, **__: None)
+    monkeypatch.setattr(execute, "download_model", lambda source, *_: source)
+    spec = RaftSpec(model="smollm2-135m", prompts="demo-train", output=tmp_path)
+    with pytest.raises(StoreError, match="another process is writing"):
+        execute.execute(spec, ignore, threading.Event())
+
+
 def check(root: Path, *reads: Path) -> None:
     declare(reads=reads, writes=training_outputs(SftPaths(root), exports=True))
 
@@ -204,6 +215,16 @@ def test_a_teacher_is_never_where_the_new_models_go(tmp_path: Path, name: str) -
     spec = RaftSpec(model="smollm2-135m", prompts="demo-train", teacher=str(tmp_path / name), fresh=True)
     with pytest.raises(StoreError, match="which is an input"):
         execute._declare_files(spec, find_model("smollm2-135m"), paths)
+
+
+@pytest.mark.parametrize(
+    ("name", "says"), [("x" * 300, "name too long"), ("file/x", "is a file")], ids=["long", "file"]
+)
+def test_a_raft_folder_that_cannot_be_made_is_refused_at_once(tmp_path: Path, name: str, says: str) -> None:
+    (tmp_path / "file").touch()
+    spec = RaftSpec(model="smollm2-135m", prompts="demo-train")
+    with pytest.raises(UserError, match=says):
+        execute._declare_files(spec, find_model("smollm2-135m"), RunPaths(tmp_path / name))
 
 
 def test_data_that_would_be_replaced(tmp_path: Path) -> None:

@@ -31,11 +31,12 @@ from halo_forge.runs.inputs import download_model, read_ids, trainable
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
-from halo_forge.runs.outputs import page_output, path_of, safe_name
+from halo_forge.runs.outputs import check_writable, page_output, path_of, safe_name
 from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import check_movable, declare
+from halo_forge.training.done_marker import refuse_if_locked
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.forgeable import without_forgeable
@@ -70,7 +71,6 @@ from halo_forge.version import PROMPT_REVISION
 _DEMO_MAX_TOKENS = 1024  # some reference solutions of the set "demo" exceed the default limit
 # The demo only shows that everything works. So it is short, and has something to learn even if nothing is solved.
 _DEMO_DEFAULTS: JSONObject = {"samples": 4, "train_samples": 1, "epochs": 1.0, "references": References.UNSOLVED}
-_RAFT_OUTPUT = "models/raft"
 _Spec = RaftSpec | FullSpec
 
 
@@ -106,6 +106,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     # Download first: the output path depends on the resolved name.
     source = download_model(find_model(str(spec.model)), listener, cancel)
     paths = RunPaths(_output(spec, source.name))
+    refuse_if_locked(paths.root)
     report_path = _declare_files(spec, source, paths)
     spec, problems = _fit_to_run(spec, problems, learned_by(source), paths, listener)
     base = trainable(source, listener, cancel)
@@ -128,8 +129,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         listener(Note(f"report   {report_path}"))
     records = partial(raft_records, read_run(summary), summary=paths.summary)
     track(spec.track, RunFiles.of(paths.summary), records, listener, cancel)
-    test_files = [str(path) for path in (paths.baseline, paths.final) if path.exists()]
-    results = load_results(test_files).results if test_files else []
+    results = load_results([path for path in (paths.baseline, paths.final) if path.exists()]).results
     return TrainingResult(chosen_cycle.final_model, paths.summary, summary, *results)
 
 
@@ -156,6 +156,7 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
     if source.path is not None and missing_download(source) is None and source.path.is_dir():
         reads += resolve(source.path).directories
 
+    check_writable(paths.root, str(paths.root))
     page = page_output(spec.html, creates=paths.root)
     declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
     check_movable(paths.root, raft_outputs(paths, exports=False) if spec.fresh else ())
@@ -342,7 +343,7 @@ def _output(spec: _Spec, model_name: str) -> Path:
     if spec.output is not None:
         return Path(spec.output)
     if isinstance(spec, RaftSpec):
-        return Path(_RAFT_OUTPUT)
+        return Path("models", "raft")
     return Path("results", f"full-{safe_name(model_name, str(spec.prompts))}")
 
 
