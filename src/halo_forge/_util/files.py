@@ -127,7 +127,7 @@ def _files_to_suggest(folder: str, extension: str) -> list[str]:
     """The files of a folder that have `extension`, or without one those that may hold problems; sorted by name."""
     files = filter(os.path.isfile, sorted(glob.glob(os.path.join(glob.escape(folder), f"*{extension}"))))
     if extension:
-        return list(files)
+        return [file for file in files if not file.endswith(".run.json")]
     return [file for file in files if stem(file) != os.path.basename(file) and not is_of_a_run(file)]
 
 

@@ -25,7 +25,7 @@ from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.fields import Settings, parse_ks, parse_metrics
+from halo_forge.runs.fields import Settings, expand_user_path, parse_ks, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
 from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
 from halo_forge.training.result import TrainingResult
@@ -110,7 +110,7 @@ def compare(
 
     sources: list[Any] = []
     for argument in results:
-        sources += argument if isinstance(argument, list | tuple) else [argument]
+        sources += map(expand_user_path, argument if isinstance(argument, list | tuple) else [argument])
     for source in sources if baseline is None else [*sources, baseline]:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"{type(source).__name__} is not a result; give what run or score returned, or its file")
@@ -118,7 +118,7 @@ def compare(
         ks, extra_metrics = parse_ks(k), parse_metrics(metrics)
         return comparison.compare(
             sources,
-            baseline=baseline,
+            baseline=os.path.expanduser(baseline) if isinstance(baseline, str | os.PathLike) else baseline,
             ks=ks,
             metrics=extra_metrics,
             force=force,

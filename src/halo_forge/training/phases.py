@@ -329,7 +329,7 @@ class PhaseRunner:
 
         An error is lasting if the user has resumed this phase because of it, or an earlier phase of the same problem.
         """
-        if result.unscored > result.samples.total:
+        if result.unscored >= result.samples.total:  # two such results may have no problem in common
             advice = "a problem with broken tests has to be left out of a new run, see halo-forge data check"
             raise PhaseFailed(f"{spec.output} is not complete ({advice})")
 

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.build import paired
-from halo_forge.comparison.checks import setting_differences
+from halo_forge.comparison.checks import common_problems, setting_differences
 from halo_forge.comparison.feedback_gain import feedback_gains
 from halo_forge.comparison.types import Direction
 from halo_forge.metrics import mean_pass_at_k, mean_rate
@@ -359,7 +359,12 @@ def _compare(a: Path, b: Path) -> _Comparison:
     if results[0].agent is not None:
         differences["format_rate"] = _difference(results, [format_counts(a), format_counts(b)])
 
-    unlike = setting_differences([result.model_copy(update={"path": Path(result.path).name}) for result in results])
+    # The plan fixes the problems. One result may lack some for want of a verdict, and the pairs leave those out.
+    common, shared_parts = common_problems(results), []
+    for result in results:
+        problems = {name: (result.problems or {})[name] for name in common}
+        shared_parts.append(result.model_copy(update={"path": Path(result.path).name, "problems": problems}))
+    unlike = setting_differences(shared_parts)
     if unlike:  # neither model can be called better
         differences = {measure: row | {"verdict": UNLIKE} for measure, row in differences.items()}
     return _Comparison(differences, unlike)

@@ -53,3 +53,10 @@ def test_the_list_of_a_published_set_may_have_any_size(
     source = Source(str(tmp_path / "p.json"), UserError, limits_lines=False)
     with open_file(source.name, source) as stream:
         assert [item.data for item in read_items(stream, source)] == ["a long line", 2]
+
+
+def test_the_settings_of_a_run_are_not_suggested_as_its_result(tmp_path: Path) -> None:
+    (tmp_path / "q0.5b.run.json").touch()
+    result = Source(str(tmp_path / "q0.5b.json"), UserError)
+    with pytest.raises(UserError, match=r"name a result$"), open_file(result.name, result, (), "a result", ".json"):
+        pass

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+import halo_forge
 from halo_forge.comparison import Comparison, Leaderboard, Rule, compare, gather, leaderboard, side_by_side, tabulate
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
@@ -363,3 +364,12 @@ def test_stages_behind_one_server_are_no_copies() -> None:
     for name in ("sft", "base", "raft/cycle_1"):
         write_result(Path(f"r/{name}.json"), COUNTS, **{"run.model.source": "http://localhost/v1#model"})
     assert gathered(as_pattern(["r/base.json", "r/sft.json"]))[0] == ["base", "sft", "cycle_1"]
+
+
+def test_python_callers_may_name_results_in_their_home_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    for name in "ab":
+        write_result(tmp_path / f"{name}.json", [(1, 0), (1, 1)])
+    assert halo_forge.compare("~/a.json", Path("~/b.json"), baseline="~/b.json").baseline == "b"

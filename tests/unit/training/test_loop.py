@@ -43,7 +43,7 @@ from halo_forge.training.resume import (
 )
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.select import TrainingSelection
-from halo_forge.training.summary import _teacher_record, strict_counts
+from halo_forge.training.summary import _compare, _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, ignore
@@ -759,8 +759,8 @@ def test_a_phase_that_has_lost_a_later_round_is_resumed(tmp_path: Path, monkeypa
 @pytest.mark.slow
 def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    write_lines("p.jsonl", [problem_row("a"), problem_row("b", **UNJUDGEABLE), problem_row("c", **UNJUDGEABLE)])
-    write_answers(**{name: ["echo ok"] for name in "abc"})
+    write_lines("p.jsonl", [*map(problem_row, "ad"), problem_row("b", **UNJUDGEABLE), problem_row("c", **UNJUDGEABLE)])
+    write_answers(**{name: ["echo ok"] for name in "abcd"})
     sampling = runner(replace(PLAN, settings=SCRIPTED), tmp_path)
 
     def evaluate(ids: str, output: str) -> None:
@@ -769,13 +769,13 @@ def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, mo
         assert is_complete(Path(output))
 
     with pytest.raises(PhaseFailed, match="again get no verdict"):
-        evaluate("ab", "baseline.json")
-    evaluate("ab", "baseline.json")
-    evaluate("ab", "final.json")
+        evaluate("abd", "baseline.json")
+    evaluate("abd", "baseline.json")
+    evaluate("abd", "final.json")
     with pytest.raises(PhaseFailed, match="again get no verdict"):
-        evaluate("ac", "other.json")
+        evaluate("acd", "other.json")
     with pytest.raises(PhaseFailed, match="data check"):
-        evaluate("b", "none.json")
+        evaluate("ab", "none.json")
 
 
 @pytest.mark.parametrize(("second_problem", "stops"), [("a", False), ("b", True)])
@@ -787,7 +787,7 @@ def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
 
     def evaluate(unjudged: str, output: str) -> None:
         problems = {name: {"n": 1, "c": 0, "tries": {2: {"n": int(name != unjudged), "c": 0}}} for name in "ab"}
-        data = {"pass_at_k": {1: 0.0}, "missing": 0, "unscored": 0, "problems": problems}
+        data = {"pass_at_k": {1: 0.0}, "missing": 0, "unscored": 0, "samples": {"total": 2}, "problems": problems}
         data["later_tries"] = {2: {"samples": 1, "passed": 0, "missing": 0, "unscored": 1}}
         monkeypatch.setattr(phases, "execute_in_child", lambda *_: Result.model_validate(data))
         sampling.sample(Path("m"), "test", tmp_path / "ids", Sampling(1, 0.7), 0, tmp_path / output)
@@ -795,3 +795,13 @@ def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
     (tmp_path / "baseline.phase").write_text('{"samples": 2, "unscored": 1, "problems": ["a"]}\n')
     with pytest.raises(PhaseFailed, match="again get no verdict") if stops else nullcontext():
         evaluate(second_problem, "final.json")
+
+
+def test_a_problem_that_only_one_model_has_no_verdict_for_leaves_the_tests_comparable(tmp_path: Path) -> None:
+    for name, passed, problems in (("final", 1, 11), ("baseline", 0, 12)):
+        write_result(tmp_path / f"{name}.json", [(1, passed)] * problems, **{"run.samples": 1})
+        verdict = {"outcome": "accepted" if passed else "wrong_answer", "detail": "", "times": {}}
+        sample = {"index": 0, "text": "", "form": "solution", "finish_reason": "stop", **verdict}
+        write_lines(tmp_path / f"{name}.samples.jsonl", [sample | {"problem_id": f"p{n}"} for n in range(problems)])
+    compared = _compare(tmp_path / "final.json", tmp_path / "baseline.json")
+    assert compared.differences["pass_at_1"]["verdict"] == "better"
