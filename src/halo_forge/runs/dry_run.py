@@ -14,13 +14,10 @@ from halo_forge._util.cache import free_bytes
 from halo_forge.problems.samples import count_samples
 from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
-from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.outputs import Outputs, check_writable, declare_named_output
-from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store import RunFiles
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download, DryRun, RunPlan
@@ -43,8 +40,7 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
     download = source.missing_download()
     if download is not None or source.has_plugin_engine():  # opening a plug-in's engine may have side effects
         check_outputs(spec, source.output, chosen)
-        source.check()
-        check_stored_problems_and_verdicts(spec, source.output, judging)
+        source.check(judging)
         run = source.plan(judging.problems)
     else:
         with source.open(dry_run=True):
@@ -73,15 +69,6 @@ def check_outputs(spec: RunSpec, output: Path, chosen: ChosenProblems) -> None:
     """Raise `UserError` if the run could not write the result `output`, or one of its other files."""
     check_writable(output.parent, str(output))
     Outputs.declared(spec, output, chosen.problems.problems)
-
-
-def check_stored_problems_and_verdicts(spec: RunSpec, output: Path, judging: Judging) -> None:
-    """Raise if the stored run has other problems or judging. The model is not open, so its settings count as equal."""
-    if spec.fresh or not (stored := started_run(RunFiles.of(output))):
-        return
-    generation = {"model": stored.get("model"), "sampling": stored.get("sampling")}
-    requested = stored_settings(generation | judging.identity(), judging.problems)
-    Resumption(output, requested, spec.model_copy(update={"max_steps": None}), judging.problems).check()
 
 
 def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import threading
 import time
@@ -79,7 +78,6 @@ from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import differences, different_run
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
@@ -149,33 +147,31 @@ class FromModel:
             total = pluralise(len(problems), "problem has its", "problems have their")
             self._listener(Note(f"note: {len(custom)} of {total} own sampling settings"))
 
-    def check(self) -> JSONObject:
+    def check(self, judging: Judging) -> JSONObject:
         """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.
 
         Returns the sampling settings, as far as they are known without the model.
         """
-        spec, model, files = self._spec, self._model, RunFiles.of(self.output)
+        spec, model = self._spec, self._model
         self._adopt_stored_defaults()
-        sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
-        if callable(spec.model):
+        if not callable(spec.model):
+            request = EngineRequest(model, self._sampling, longest_prompt=0, concurrency=spec.concurrency)
+            check_request(replace(request, options=spec.engine_option))
+            if model.path is not None and not model.path.exists():
+                raise ModelError(f"there is no file {model.path}")
+        sampling = self._sampling_identity()
+        if spec.fresh or not (stored := started_run(RunFiles.of(self.output))):
             return sampling
-        concurrency, options = spec.concurrency, spec.engine_option
-        check_request(EngineRequest(model, self._sampling, longest_prompt=0, concurrency=concurrency, options=options))
-        if model.path is not None and not model.path.exists():
-            raise ModelError(f"there is no file {model.path}")
-        # With --sampling model, the settings are not known yet, so they can't be compared with the stored ones.
-        stored = None if spec.fresh or spec.sampling == "model" else started_run(files)
-        if stored:
-            if step_limit.raises_limit(stored, spec):
-                step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_flags()})
-                stored = step_limit.with_limit(stored, spec.max_steps)
-            chosen_template = as_object(stored.get("sampling")).get("fim_template")
-            if chosen_template is not None:  # a detected template is known only after opening the model, so reuse it
-                sampling.setdefault("fim_template", chosen_template)
-            stored_sampling = identity.generation_settings({"sampling": stored.get("sampling")})
-            requested_sampling = identity.generation_settings({"sampling": sampling})
-            if changes := differences(stored_sampling, requested_sampling):
-                raise different_run(files, changes)
+
+        # What only the open model shows counts as unchanged: the model itself, a detected template, its own sampling.
+        if (template := as_object(stored.get("sampling")).get("fim_template")) is not None:
+            sampling.setdefault("fim_template", template)
+        settings = {"model": stored.get("model"), "sampling": sampling, **self._prompt_flags(), **judging.identity()}
+        if callable(spec.model) or spec.sampling == "model":
+            settings["sampling"], spec = stored.get("sampling"), spec.model_copy(update={"max_steps": None})
+        if step_limit.raises_limit(stored, spec):  # this refusal comes before that of other differences
+            step_limit.check_continuable(RunFiles.of(self.output), stored, settings)
+        Resumption(self.output, identity.stored_settings(settings, judging.problems), spec, judging.problems).check()
         return sampling
 
     @contextlib.contextmanager

@@ -18,6 +18,7 @@ from halo_forge.problems import load_problems
 from halo_forge.runs import from_model, opening_notes
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.judging import open_judging
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore
 from halo_forge.tasks.base import SetUp
@@ -356,12 +357,15 @@ def test_a_template_without_the_suffix_is_alarming() -> None:
 def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None:
     def check(**settings: Any) -> JSONObject:
         run_spec = spec(**settings)
-        return FromModel(run_spec, choose_problems(run_spec), ignore, threading.Event()).check()
+        chosen, cancel = choose_problems(run_spec), threading.Event()
+        with open_judging(chosen.problems, run_spec, ignore, cancel, dry_run=True) as judging:
+            return FromModel(run_spec, chosen, ignore, cancel).check(judging)
 
-    def store(identity: JSONObject) -> None:
-        with RunStore.open(Path("r.json"), identity, fresh=True) as opened:
+    def store(settings: JSONObject) -> None:
+        with RunStore.open(Path("r.json"), read_json("r.run.json") | settings, fresh=True) as opened:
             judge(opened, sample(0))
 
+    run()
     store({"sampling": check() | {"fim_template": "qwen"}})
     assert check()["fim_template"] == "qwen"  # only the open model shows its template
     assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings

@@ -16,7 +16,7 @@ from halo_forge.models.directories import resolve
 from halo_forge.models.gguf import part_names
 from halo_forge.models.registry import find_model
 from halo_forge.runs.child import call_in_child, picklable
-from halo_forge.runs.dry_run import check_and_plan, check_outputs, check_stored_problems_and_verdicts
+from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
@@ -87,12 +87,10 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
             for title in titles:
                 stop_if_cancelled(cancel)
                 spec = specs[title]
-                output = Path(str(spec.output))
                 with within(title):
-                    check_outputs(spec, output, chosen)
+                    check_outputs(spec, Path(str(spec.output)), chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
-                    sampling = source.check()
-                    check_stored_problems_and_verdicts(spec, output, judging)
+                    sampling = source.check(judging)
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, judging, sampling)
