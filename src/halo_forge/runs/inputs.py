@@ -28,7 +28,7 @@ from halo_forge.runs.dependencies import mark_unavailable
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.judging import in_language_of
 from halo_forge.runs.outputs import safe_name
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
@@ -68,7 +68,7 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
         selection = Selection.of(spec.limit, spec.since, spec.until, spec.shuffle)
         problems = load_selected(partial(load_rows, spec.prompts), selection, only)
     problems = mark_unavailable(in_language_of(spec.verifier, problems))
-    if spec.for_training:
+    if isinstance(spec, TrainingRunSpec):
         problems = problems.in_training()
     chosen = ChosenProblems(problems, problems, shard=None, shard_settings={})
     if spec.shard is not None:

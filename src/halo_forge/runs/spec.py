@@ -14,7 +14,7 @@ import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import fields
 from os.path import expanduser
-from typing import Annotated, Any, ClassVar, Literal, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, field_validator, model_validator
 
@@ -316,7 +316,6 @@ class RunSpec(RunSettings, frozen=True):
     prompts: Annotated[PathName | Sequence[Mapping[str, Any]], parsed_by(path_or_rows)]
     model: PathName | ModelFunction | None = None
     samples_file: PathName | None = None
-    for_training: ClassVar[bool] = False
 
     @model_validator(mode="after")
     def _check_sample_source(self) -> Self:
@@ -397,5 +396,3 @@ class RunSpec(RunSettings, frozen=True):
 
 class TrainingRunSpec(RunSpec, frozen=True):
     """A run whose samples a model learns from. Its problems get `Problem.for_training`."""
-
-    for_training: ClassVar[bool] = True
