@@ -10,7 +10,6 @@ import secrets
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, overload
 
 from halo_forge.api import signatures
@@ -192,7 +191,7 @@ def suite(
     from halo_forge.runs.experiments.suite_file import read_suite
 
     with _open_listener() as listener:
-        loaded_suite = replace(read_suite(file).with_outputs(output, html), fresh=fresh, rejudge=rejudge)
+        loaded_suite = read_suite(file).with_options(output=output, html=html, fresh=fresh, rejudge=rejudge)
         function = plan_suite if dry_run else run_suite
         return function(loaded_suite, listener, threading.Event())
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
@@ -19,11 +17,11 @@ from halo_forge.runs.spec import RunSpec
 
 
 def measure_suite(options: SuiteOptions) -> int:
-    suite = read_suite(options.file).with_outputs(options.output, options.html)
-    suite = replace(suite, fresh=options.fresh, rejudge=options.rejudge)
+    suite = read_suite(options.file)
+    suite = suite.with_options(output=options.output, html=options.html, fresh=options.fresh, rejudge=options.rejudge)
     if options.dry_run:
         return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
-    suite_result = with_progress(partial(run_suite, suite))
+    suite_result = with_progress(run_suite, suite)
     print_comparison(suite_result.table, "json" if options.as_json else "table")
     console = err() if options.as_json else out()
     console.print(f"results  {suite.folder}", soft_wrap=True)
@@ -34,12 +32,11 @@ def measure_folder(options: CheckpointsOptions) -> int:
     settings = given_options(options, RunSpec.model_fields.keys() - {"html", "fresh", "rejudge"})
     with Display(err()) as display:
         suite = as_suite(Path(options.folder), options.base, settings, display)
-    suite = replace(suite, fresh=options.fresh, rejudge=options.rejudge)
+    suite = suite.with_options(html=options.html, fresh=options.fresh, rejudge=options.rejudge)
     if options.dry_run:
-        with_page = suite.with_outputs(None, options.html)
-        return print_plan(with_progress(plan_suite, with_page), as_json=options.as_json)
+        return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
 
-    curve, failures = with_progress(measure_curve, suite, options.html)
+    curve, failures = with_progress(measure_curve, suite)
     print_comparison(curve, "json" if options.as_json else "table")
     note_sampled_gain(curve)
     (err() if options.as_json else out()).print(f"results  {suite.folder}", soft_wrap=True)

@@ -39,19 +39,18 @@ def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listen
     return read_suite({"output": output, **settings, "models": models}, origin=quote_path(str(folder)))
 
 
-def measure_curve(
-    suite: Suite, html: str | None, listener: Listener, cancel: threading.Event
-) -> tuple[Comparison, list[str]]:
+def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> tuple[Comparison, list[str]]:
     """Measure what is new in a suite from `as_suite`.
 
     Returns the comparison in the order of the steps, and a line for each run that failed.
     """
     specs = suite.specs()
-    page = declare_files(suite.with_outputs(None, html), specs)
+    page = declare_files(suite, specs)
     folder = Path(str([*specs.values()][-1].output)).parent
     deleted = _stored_without_checkpoint(suite, folder) if suite.fresh else []  # maybe of an earlier training
     outdated = [output.path for result in deleted for output in run_outputs(Path(result.path))]
-    measured = run_suite(suite, listener, cancel, outdated)
+    without_page = replace(suite, shared=suite.shared | {"html": None})  # the page shows the curve, and not the table
+    measured = run_suite(without_page, listener, cancel, outdated)
 
     results = list(measured.results.values())
     if not suite.rejudge:

@@ -72,11 +72,10 @@ class Suite:
             raise UserError(f"--output '{output}' names no folder; try --output results/x")
         return Path(output or Path("results", safe_name(Path(self.origin).stem)))
 
-    def with_outputs(self, output: str | os.PathLike[str] | None, html: str | os.PathLike[str] | None) -> Suite:
-        """A copy of the suite with another output folder and HTML report; ``None`` keeps the current one."""
-        paths = {"output": output, "html": html}
+    def with_options(self, *, fresh: bool, rejudge: bool, **paths: str | os.PathLike[str] | None) -> Suite:
+        """A copy of the suite with a command's options. `paths` are ``output`` and ``html``; ``None`` keeps one."""
         given = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
-        return replace(self, shared=self.shared | given)
+        return replace(self, shared=self.shared | given, fresh=fresh, rejudge=rejudge)
 
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of one model on one benchmark. Unless a server names the model, its entry does."""

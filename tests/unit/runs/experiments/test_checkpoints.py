@@ -97,8 +97,8 @@ def test_a_curve_grows_and_keeps_deleted_checkpoints(small_directory: Path) -> N
     settings = {"prompts": "p.jsonl", "greedy": True, "max_tokens": 2, "engine": "transformers", "workers": 1}
 
     def measured() -> list[str]:
-        suite = as_suite(Path("out"), None, settings, print)
-        comparison, failures = measure_curve(suite, "curve.html", print, threading.Event())
+        suite = as_suite(Path("out"), None, settings | {"html": "curve.html"}, print)
+        comparison, failures = measure_curve(suite, print, threading.Event())
         assert not failures
         return [row.result.name for row in comparison.rows]
 
@@ -122,7 +122,7 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
         FakeEngine(info).install(monkeypatch)
         settings = {"prompts": "p.jsonl", "samples": 1, "workers": 1, "engine": "transformers"}
         suite = read_suite({**settings, "models": [info.source], "hardware_metrics": False})
-        comparison, _ = measure_curve(replace(suite, **redo), None, listener, cancel)
+        comparison, _ = measure_curve(replace(suite, **redo), listener, cancel)
         return [row.result.name for row in comparison.rows]
 
     write_problems(["a"])

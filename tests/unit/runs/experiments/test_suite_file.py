@@ -203,8 +203,10 @@ def test_the_command_line_overrides_the_file() -> None:
     single = suite('model = "a.gguf"\nseed = 1\noutput = "~/r.json"\nhtml = "r.html"')
     output = str(Path.home() / "r.json")
     assert single.one_run({"seed": 2}) == {"model": "a.gguf", "seed": 2, "output": output, "html": "r.html"}
-    assert single.with_outputs("~/x", None).shared == single.shared | {"output": str(Path.home() / "x")}
-    assert single.with_outputs(None, Path("y.html")).shared == single.shared | {"html": "y.html"}
+    moved = single.with_options(output="~/x", html=None, fresh=False, rejudge=False)
+    assert moved.shared == single.shared | {"output": str(Path.home() / "x")}
+    with_page = single.with_options(output=None, html=Path("y.html"), fresh=False, rejudge=False)
+    assert with_page.shared == single.shared | {"html": "y.html"}
 
     several = suite('html = "r.html"\n[[models]]\nmodel = "a.gguf"\nseed = 1\n[benchmarks]\nx = "demo"\ny = "mbpp"')
     assert several.one_run({"prompts": "y", "seed": 2}) == several.cell("a", "y") | {"seed": 2}
