@@ -83,6 +83,10 @@ class Settings(BaseModel, frozen=True):
         fields = type(self).model_fields
         return {name: value for name, value in self if value != fields[name].default}
 
+    def _first_given(self, names: Iterable[str]) -> str | None:
+        given = self.given()
+        return next((name for name in names if name in given), None)
+
 
 def allowed(is_allowed: Callable[[Any], bool], advice: str, fault: str | None = "is out of range") -> AfterValidator:
     """A validator that refuses values for which `is_allowed` is false. ``None`` is always accepted.

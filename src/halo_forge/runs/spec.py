@@ -257,10 +257,6 @@ class RunSettings(ScoreSettings, frozen=True):
         if name := self._first_given(_NOT_FOR_AGENTS):
             raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
 
-    def _first_given(self, names: Sequence[str]) -> str | None:
-        given = self.given()
-        return next((name for name in names if name in given), None)
-
     @property
     def is_agent(self) -> bool:
         """Whether the model works as an agent. Giving any of `AGENT_SETTINGS` implies it."""

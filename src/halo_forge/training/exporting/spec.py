@@ -16,8 +16,8 @@ from halo_forge.errors import UserError, option_of
 from halo_forge.runs.fields import PathName, Settings, at_least
 
 PARQUET, JSONL = ".parquet", ".jsonl"
-_ONLY_FOR_SETS = ("limit", "since", "until", "shuffle")
-_ONLY_FOR_RESULTS = ("prompts", "per_problem")
+_ONLY_FOR_SETS = ("limit", "shuffle", "since", "until")
+_ONLY_FOR_RESULTS = ("per_problem", "prompts")
 
 
 class ExportSettings(Settings, frozen=True):
@@ -47,9 +47,8 @@ class ExportSettings(Settings, frozen=True):
         if not str(self.output).endswith((JSONL, PARQUET)):
             raise UserError(f"--output {self.output}: give a file with the extension {JSONL} or {PARQUET}")
         exported = "a problem set" if self.is_of_a_set else "results"
-        inapplicable = _ONLY_FOR_RESULTS if self.is_of_a_set else _ONLY_FOR_SETS
-        if conflicting_options := self.given().keys() & inapplicable:
-            option = option_of(min(conflicting_options))
+        if name := self._first_given(_ONLY_FOR_RESULTS if self.is_of_a_set else _ONLY_FOR_SETS):
+            option = option_of(name)
             raise UserError(f"--format {self.format} exports {exported}, so {option} does not apply; leave it out")
         return self
 
@@ -102,8 +101,6 @@ class ModelExportSpec(Settings, frozen=True):
     def _is_consistent(self) -> Self:
         if self.output == "":  # as from a shell variable that is not set
             raise UserError("--output is empty; name a folder, or leave it out")
-        conflicting_options = self.given().keys() & {"quantization", "imatrix", "llama_cpp"}
-        if self.gguf is not None and conflicting_options:
-            option = option_of(min(conflicting_options))
-            raise UserError(f"--gguf names a file that exists, so {option} does not apply; leave one out")
+        if self.gguf is not None and (name := self._first_given(("imatrix", "llama_cpp", "quantization"))):
+            raise UserError(f"--gguf names a file that exists, so {option_of(name)} does not apply; leave one out")
         return self
