@@ -6,7 +6,6 @@ confirm that the result was measured on that set.
 
 from __future__ import annotations
 
-import json
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -35,7 +34,7 @@ from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
 from halo_forge.store import read_samples_file
 from halo_forge.store.identity import read_identity
-from halo_forge.store.ownership import declare
+from halo_forge.store.ownership import declare, read_document
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
 from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
@@ -236,6 +235,6 @@ def _held_out(result: Path, problem_set: ProblemSet) -> set[str]:
     above = RunPaths(folder.parent)
     paths = above if folder == above.greedy else RunPaths(folder)
     try:
-        return set(json.loads(paths.plan.read_bytes())["test"])
+        return set(read_document(paths.plan)["test"])
     except (OSError, ValueError, LookupError, TypeError):
         return set()
