@@ -243,9 +243,11 @@ def remove_temporary(files: RunFiles) -> None:
 
 
 def remove(path: Path) -> None:
-    with store_errors(path):
-        path.unlink()
-        _sync_entry(path)
+    """Delete a file, if it exists."""
+    if path.exists():
+        with store_errors(path):
+            path.unlink()
+            _sync_entry(path)
 
 
 def sync(path: Path) -> None:

@@ -301,8 +301,7 @@ class RunStore(Closeable):
         content = encode_document(result)
         with self._writing():
             disk.atomic_write(self.files.result, [content])
-            if self.files.pending.exists():
-                disk.remove(self.files.pending)
+            disk.remove(self.files.pending)
 
     def finish(self) -> None:
         """Sync everything to the disk. If no sample waits for a verdict, delete ``x.generated.jsonl``."""
@@ -342,5 +341,4 @@ def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
     elif not _has_texts(files):  # the texts were deleted, or there never were any
         if files.tries.exists():
             disk.back_up(files, [files.tries])
-        if files.hardware.exists():
-            disk.remove(files.hardware)
+        disk.remove(files.hardware)

@@ -83,5 +83,5 @@ class StepLog:
         kept = [raw for raw, line in lines if line is not None and not self._is_finished((line.problem_id, line.index))]
         if kept:
             disk.atomic_write(self._path, kept)
-        elif self._path.exists():
+        else:
             disk.remove(self._path)

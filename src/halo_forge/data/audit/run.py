@@ -126,8 +126,7 @@ def audit_set(
         if files is not None:
             # Keep the stored audits of problems outside the current selection, such as those beyond --limit.
             unselected = (audit for audit in stored_audits.values() if audit.id not in audits_by_id)
-            if files.ids.exists():  # first, because only the old lines identify the old list as ours
-                disk.remove(files.ids)
+            disk.remove(files.ids)  # first, because only the old lines identify the old list as ours
             disk.atomic_write(files.lines, map(_encode, (*audits, *unselected)))
             disk.atomic_write(files.ids, [_id_list(audits)])
     return audits
