@@ -188,8 +188,6 @@ def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
 
 
-# The defaults of the settings that users choose for one language.
-FOR_OTHER_LANGUAGE: JSONObject = {"verifier": "auto", "compile_flags": None, "system_prompt": None, "stop": ()}
 _DRAW_IN_ROUNDS = "halo_forge.training.rounds:draw"
 _FALLBACK_ENGINE = "transformers"
 _K_VALUES = (1, 5, 8, 10)  # the values of k for which pass@k is reported
@@ -230,16 +228,14 @@ class PhaseRunner:
         *,
         for_training: bool = False,
         rounds: Rounds | None = None,
-        one_try: bool = False,
-        same_language: bool = True,
+        overrides: JSONObject | None = None,
     ) -> None:
         """Have `model` answer the problems listed in `ids`, and judge the answers. Does nothing if that is complete.
 
         Args:
             for_training: the samples are to be learned. Some may then lack a verdict, because those are left out.
             rounds: decides how many samples each problem gets, in place of `sampling`.
-            same_language: whether these problems have the language for which the run's settings were chosen.
-            one_try: give each sample a single try, even if the plan allows more.
+            overrides: the settings in which this phase differs from the plan's, such as `ONE_TRY`.
 
         Raises:
             PhaseFailed: samples are missing, or lack verdicts that they may still get; `listener` was told why.
@@ -249,15 +245,11 @@ class PhaseRunner:
             return
 
         started = started_run(RunFiles.of(output))  # not a teacher's run that failed before its first sample
-        settings = self.plan.settings.given() | {"prompts": prompts, "only": ids, "seed": seed}
-        settings["temperature"] = sampling.temperature
+        settings = self.plan.settings.given() | (overrides or {})
+        settings.update(prompts=prompts, only=ids, seed=seed, temperature=sampling.temperature)
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if model == self.plan.base:  # a run that was started before keeps its name
             settings["model_name"] = started["model"]["name"] if started else self.base_name
-        if one_try:
-            settings["tries"] = None
-        if not same_language:
-            settings |= FOR_OTHER_LANGUAGE
         if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:

@@ -17,6 +17,9 @@ from halo_forge.types import JSONObject
 PLAN = "plan.json"
 SPLITS = ("train", "dev", "test")
 RULES_REVISION = 2  # up to version 1.1, a plan stored none
+ONE_TRY: JSONObject = {"tries": None}  # for the dev problems and the further tests, even if the plan allows more
+# The defaults of the settings that users choose for one language.
+FOR_OTHER_LANGUAGE: JSONObject = {"verifier": "auto", "compile_flags": None, "system_prompt": None, "stop": ()}
 _SEED_STRIDE = 1_000_003  # keeps the seeds of cycles apart, so that each cycle draws new samples for a prompt
 
 
@@ -44,6 +47,10 @@ class TestSet:
     concepts: tuple[str, ...]
     same_language: bool = True
     has_own_temperatures: bool = False
+
+    @property
+    def overrides(self) -> JSONObject:
+        return ONE_TRY if self.same_language else ONE_TRY | FOR_OTHER_LANGUAGE
 
 
 @dataclass(frozen=True, slots=True)

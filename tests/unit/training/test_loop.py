@@ -30,7 +30,7 @@ from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
-from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.training.plan import ONE_TRY, Plan, RunPaths, Sampling
 from halo_forge.training.raft import loop
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
@@ -166,7 +166,7 @@ def test_a_student_that_calls_tools_is_tried_on_the_dev_problems_before_the_teac
 def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
     run = runner(replace(PLAN, settings=RunSettings(agent=True, max_steps=4)), tmp_path)
-    run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json", one_try=True)
+    run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json", overrides=ONE_TRY)
     assert [(spec.agent, spec.max_steps) for spec in specs] == [(True, 4)]
 
 

@@ -50,8 +50,8 @@ from halo_forge.training.held_out import (
     without_own_tests,
 )
 from halo_forge.training.outputs import raft_outputs
-from halo_forge.training.phases import FOR_OTHER_LANGUAGE, PhaseRunner, Trainer, check_installed, missing_packages
-from halo_forge.training.plan import RULES_REVISION, Plan, RunPaths, Sampling, TestSet
+from halo_forge.training.phases import PhaseRunner, Trainer, check_installed, missing_packages
+from halo_forge.training.plan import FOR_OTHER_LANGUAGE, RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run

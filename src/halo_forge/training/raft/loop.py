@@ -36,7 +36,7 @@ from halo_forge.training.further_tests import further_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
-from halo_forge.training.plan import CyclePaths, Plan, RunPaths
+from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
 from halo_forge.training.rounds import Rounds, usable_program
 from halo_forge.training.select import (
@@ -358,7 +358,7 @@ def _run_further_tests(cycles: Cycles, chosen: int) -> None:
     models = {BASELINE: plan.base, FINAL: paths.cycle(chosen).final_model, SHAM: paths.sham.final_model}
     for test in further_tests(plan, paths):
         problems = test.problems
-        sample = partial(cycles.runner.sample, one_try=True, same_language=problems.same_language)
+        sample = partial(cycles.runner.sample, overrides=problems.overrides)
         for name in test.models:
             cycles.trainer.listener(Phase(f"{name}: {test.title}"))
             with id_file(problems.ids) as ids:
@@ -384,6 +384,6 @@ def _evaluate(cycles: Cycles, title: str, model: Path, part: str, output: Path) 
     plan = cycles.plan
     prompts = plan.prompts if part == "test" else plan.trained_on
     ids, seed = cycles.paths.ids(part), plan.seed_of(0)  # every evaluation has the same seed
-    cycles.runner.sample(model, prompts, ids, plan.tested, seed, output, one_try=part == "dev")
+    cycles.runner.sample(model, prompts, ids, plan.tested, seed, output, overrides=ONE_TRY if part == "dev" else None)
     if part == "test":
         record_groups(output, dict(zip(plan.test, plan.concepts, strict=True)))

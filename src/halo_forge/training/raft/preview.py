@@ -37,9 +37,9 @@ from halo_forge.training.examples import context_length, load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.merged import has_merged_weights
-from halo_forge.training.phases import FOR_OTHER_LANGUAGE, Trainer
+from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
-from halo_forge.training.plan import CyclePaths, Plan, RunPaths
+from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
 from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
 from halo_forge.training.resume import check_resumable, with_outdated_samples
@@ -116,21 +116,20 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         test_settings = shared | {"samples": plan.tested.samples}
         yield phase("baseline", paths.baseline, parts.test, student, **test_settings)
         if not plan.is_of_earlier_release:
-            yield phase("baseline: dev", paths.base_dev, parts.dev, student, **test_settings | {"tries": None})
+            yield phase("baseline: dev", paths.base_dev, parts.dev, student, **test_settings | ONE_TRY)
         for number, cycle in enumerate(cycles, start=1):
             if number == 1 and plan.teacher is not None:
                 teacher_settings = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
                 yield phase(_TEACHER_PHASE, cycle.samples, parts.train, teacher, **teacher_settings)
             else:
                 yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **train_settings)
-            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **test_settings | {"tries": None})
+            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **test_settings | ONE_TRY)
         yield phase("final", paths.final, parts.test, student, **test_settings)
         if plan.control is not None:
             yield phase("sham", paths.sham_result, parts.test, student, **test_settings)
         for test in further_tests(plan, paths):
             problems = parts.test if test.folder == paths.greedy else setup.others[test.problems.prompts].problems
-            settings = shared | {"samples": test.sampling.samples, "tries": None}
-            settings |= {} if test.problems.same_language else FOR_OTHER_LANGUAGE
+            settings = shared | {"samples": test.sampling.samples} | test.problems.overrides
             for name in test.models:
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
 
