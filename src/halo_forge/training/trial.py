@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import TrainingError, UserError, last_line
@@ -16,7 +16,7 @@ from halo_forge.models.directories import weight_bytes
 from halo_forge.store import files
 from halo_forge.training.examples import Example, with_end, write_examples
 from halo_forge.training.gguf_export import Exporter
-from halo_forge.training.job import Speeds, TrainSettings, read_figures
+from halo_forge.training.job import TrainFigures, TrainSettings, read_figures
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths, Plan
 from halo_forge.training.resources import DiskNeeds
@@ -26,21 +26,14 @@ from halo_forge.types.events import Note
 _PROMPT, _ANSWER = (10, 11, 12, 13), [14, 15, 16]
 
 
-@dataclass(frozen=True, slots=True)
-class Trial:
-    """How long the trial took, and how fast its model was."""
-
-    seconds: float
-    speeds: Speeds | None
-
-
 def try_training(
     trainer: Trainer, base: Path, settings: TrainSettings, exporter: Exporter | None, root: Path, disk: DiskNeeds
-) -> Trial:
+) -> TrainFigures:
     """Run a trial training in `root`, then check the free disk space against the sizes of the files it wrote.
 
-    Raises `UserError` if the training or its export would fail. Only a killed trial leaves its files behind, and
-    they use disk space until the next trial in `root` starts.
+    Returns the trial's metrics, whose `seconds` include loading and saving the model. Raises `UserError` if the
+    training or its export would fail. Only a killed trial leaves its files behind, and they use disk space until the
+    next trial in `root` starts.
     """
     trainer.listener(Note("trying a step of training"))
     assert trainer.load_tokenizer is not None
@@ -53,7 +46,7 @@ def try_training(
         except TrainingError as error:
             last_log_line = last_line(paths.log.read_bytes()) or "it printed nothing"
             raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted
-        trial = Trial(seconds, read_figures(paths.figures).speeds)
+        figures = replace(read_figures(paths.figures), seconds=seconds)
         disk = replace(disk, model=weight_bytes(paths.final_model), adapter=weight_bytes(paths.adapter))
         if exporter is not None:
             try:
@@ -62,7 +55,7 @@ def try_training(
                 raise UserError(f"--export: {str(error).replace(str(paths.final_model), 'the model')}") from None
             disk = replace(disk, exported=max(disk.exported, paths.gguf.stat().st_size))
     disk.check(root)
-    return trial
+    return figures
 
 
 @contextmanager

@@ -22,11 +22,11 @@ from halo_forge.training.raft import execute
 from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preflight, preview
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import FullSpec, RaftSpec
-from halo_forge.training.trial import Trial
 from halo_forge.types import SampleKeys
 from halo_forge.types.events import ignore
 from halo_forge.types.plan import EnginePlan
 from support.comparing import write_result
+from support.rafting import FIGURES
 from support.running import Events, refusal
 from unit.training.test_agent import instance
 
@@ -207,7 +207,8 @@ def test_a_fresh_run_is_planned_without_the_thinking_of_the_stored_one(tmp_path:
 def test_later_tries_take_time(tmp_path: Path) -> None:
     def minutes(**options: Any) -> list[int]:
         setup = set_up(tmp_path, **options)
-        (note,) = _duration_notes(setup.plan, preview(setup), setup.parts, Trial(1, Speeds(1e6, 100)))
+        trial = replace(FIGURES, seconds=1, speeds=Speeds(1e6, 100))
+        (note,) = _duration_notes(setup.plan, preview(setup), setup.parts, trial)
         return [int(number) for number in re.findall(r"\d+", note)]
 
     assert minutes(tries=3)[0] > 2 * minutes()[0]

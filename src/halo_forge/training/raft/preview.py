@@ -36,6 +36,7 @@ from halo_forge.training.enums import KeepMerged, References
 from halo_forge.training.examples import context_length, load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter, gguf_file
+from halo_forge.training.job import TrainFigures
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
@@ -46,7 +47,7 @@ from halo_forge.training.resume import check_resumable, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.training.teacher import for_teacher, teacher_errors
-from halo_forge.training.trial import Trial, check_enough_steps, try_training
+from halo_forge.training.trial import check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
@@ -273,7 +274,7 @@ def _longest_example(plan: Plan, problems: Sequence[Problem]) -> int:
     return min(TEMPLATE_TOKENS + prompt_bytes // BYTES_PER_TOKEN + tries * answer, context_length(plan.base))
 
 
-def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: Trial) -> tuple[str, ...]:
+def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: TrainFigures) -> tuple[str, ...]:
     """How long the run may take. That mostly depends on the answers' length and on how many pass, so it is a range."""
     if trial.speeds is None or plan.settings.is_agent:  # an agent's time goes into its commands
         return ()
