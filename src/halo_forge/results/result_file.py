@@ -9,7 +9,6 @@ If the content is invalid, the readers raise the `UserError` subclass that their
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeGuard
@@ -23,13 +22,13 @@ from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message, number_as_text, whole_number
 from halo_forge.problems.samples.formats import ID_KEYS
 from halo_forge.results.schema import ProblemCount, Result, TokenCount
+from halo_forge.store.ownership import head_matches
 from halo_forge.types import JSONObject, Outcome
 from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
-_HEAD_BYTES = 512
-_RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
+_has_result_head = head_matches(rb'\A\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_NUMBER = 10**9  # more than any revision, and than the tokens of any sample
 _RUN_VERDICT_KEYS = ("outcome", "compiled", "judge_revision")
 
@@ -58,10 +57,7 @@ def looks_like_result(raw: bytes) -> bool:
 def starts_like_result(path: Path) -> bool:
     """Whether a file starts like a result that halo-forge wrote. Pipes are not read."""
     try:
-        if not path.is_file():
-            return False
-        with path.open("rb") as file:
-            return _RESULT_START.match(file.read(_HEAD_BYTES)) is not None
+        return path.is_file() and _has_result_head(path)
     except OSError:
         return False
 
