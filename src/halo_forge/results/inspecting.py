@@ -99,7 +99,14 @@ class ProblemSamples:
 class _NoSuchProblem(UserError):
     """A result does not have the requested problem."""
 
-    closest_id: str | None = None
+    def __init__(self, result: Result, problem_id: str, known_ids: list[str]) -> None:
+        self.closest_id = closest(problem_id, known_ids)
+        message = f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem"
+        if self.closest_id is not None:
+            message += f"; did you mean {quote(self.closest_id)}?"
+        elif known_ids:
+            message += f"; its ids look like {quote(known_ids[0])}"
+        super().__init__(message)
 
 
 def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result, ProblemSamples]]:
@@ -136,7 +143,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     if pending is not None:  # the problems file may still be that of the earlier result
         known_ids, knows_all = [facts.id for facts in pending.problems], True
     if problem_id not in known_ids and (knows_all or not (first_tries or waiting or playing)):
-        raise _no_such_problem(result, problem_id, known_ids)
+        raise _NoSuchProblem(result, problem_id, known_ids)
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     waiting += _waiting_tries(result, files, judged)
@@ -162,12 +169,3 @@ def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str
             return sample.episode.task
     has_program = result.setting("sampling", "agent", "program") is not None
     return problem_prompt if has_program else None
-
-
-def _no_such_problem(result: Result, problem_id: str, known_ids: list[str]) -> UserError:
-    message = f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem"
-    if (closest_id := closest(problem_id, known_ids)) is not None:
-        error = _NoSuchProblem(f"{message}; did you mean {quote(closest_id)}?")
-        error.closest_id = closest_id
-        return error
-    return _NoSuchProblem(f"{message}; its ids look like {quote(known_ids[0])}" if known_ids else message)
