@@ -18,6 +18,7 @@ from typing import NamedTuple
 import psutil
 
 from halo_forge._util.child import Child
+from halo_forge._util.threads import start_daemon
 from halo_forge.errors import UserError, quote
 
 VARIABLE = "HALO_FORGE_HANG_TIMEOUT"
@@ -69,8 +70,7 @@ class HangWatch:
         self._limit_s = limit_s()
         self._totals: dict[int, _Activity] = {}  # cumulative activity at the last poll, by pid
         self._closed = threading.Event()
-        self._thread = threading.Thread(target=self._watch, name="halo-forge-hang-watch", daemon=True)
-        self._thread.start()
+        self._thread = start_daemon("hang-watch", self._watch)
 
     def close(self) -> None:
         self._closed.set()

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypeVar
 
+from halo_forge._util.threads import start_daemon
 from halo_forge.models.messages import Reply, Request, ready_request
 
 T = TypeVar("T")
@@ -42,9 +43,7 @@ def start_thread(
         else:
             report(None)
 
-    thread = threading.Thread(target=run, name=f"halo-forge-{name}", daemon=True)
-    thread.start()
-    return thread
+    return start_daemon(name, run)
 
 
 @dataclass(eq=False)
@@ -143,8 +142,7 @@ class EventLoopThread:
 
     def __init__(self) -> None:
         self.loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self.loop.run_forever, name="halo-forge-loop", daemon=True)
-        self._thread.start()
+        self._thread = start_daemon("loop", self.loop.run_forever)
 
     def start(self, work: Coroutine[Any, Any, T]) -> Future[T]:
         return asyncio.run_coroutine_threadsafe(work, self.loop)

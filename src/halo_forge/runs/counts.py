@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from halo_forge._util.periodic import periodically
+from halo_forge._util.threads import periodically
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import Reply
 from halo_forge.store import Scope

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
-import threading
 from contextlib import suppress
 
 import typer
 
+from halo_forge._util.threads import start_daemon
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.tools import VIEW_PORT, ViewOptions
 from halo_forge.cli.terminal import note, stoppable
@@ -31,7 +31,7 @@ def run_view(options: ViewOptions) -> int:
         tunnel = f"ssh -L {server.port}:{HOST}:{server.port} THIS_MACHINE"
         note(f"Open this address; Ctrl-C stops it. From another machine, first run: {tunnel}")
         for work in (server.read_ahead, server.serve_forever):
-            threading.Thread(target=work, daemon=True).start()
+            start_daemon("view", work)
         while not cancel.wait(1):  # poll, because on Windows a signal does not interrupt an unbounded wait
             pass
         server.shutdown()

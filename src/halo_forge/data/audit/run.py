@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge._util.periodic import periodically
+from halo_forge._util.threads import periodically
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.runs.judging import Judging

@@ -21,6 +21,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
+from halo_forge._util.threads import start_daemon
 from halo_forge.errors import (
     Cancelled,
     ClusterLost,
@@ -259,9 +260,8 @@ class ClusterVerifier:
         while self._cpu_count() < _MAX_CPUS and (judge := next(judges, None)) is not None:
             with self._changed:
                 self._starting.add(judge)
-            thread = threading.Thread(target=self._run_judge, args=(judge,), name="halo-forge-judge", daemon=True)
+            thread = start_daemon("judge", self._run_judge, judge)
             self._threads = [*(other for other in self._threads if other.is_alive()), thread]
-            thread.start()
 
     def _run_judge(self, judge: RemoteJudge) -> None:
         """Open a judge, and send it batches until it is lost."""
@@ -274,9 +274,7 @@ class ClusterVerifier:
             self._changed.notify_all()
         if not is_ready:
             return
-        feeders = [threading.Thread(target=self._feed, args=(judge,), daemon=True) for _ in range(BATCHES_IN_FLIGHT)]
-        for feeder in feeders:
-            feeder.start()
+        feeders = [start_daemon("feeder", self._feed, judge) for _ in range(BATCHES_IN_FLIGHT)]
         for feeder in feeders:
             feeder.join()
         with self._changed:

@@ -22,7 +22,6 @@ import re
 import signal
 import subprocess
 import tempfile
-import threading
 from collections.abc import Mapping
 from contextlib import suppress
 from importlib.util import find_spec
@@ -31,6 +30,7 @@ from typing import Any
 
 from halo_forge._util.child import Child, python_module
 from halo_forge._util.hangs import HangWatch
+from halo_forge._util.threads import start_daemon
 from halo_forge.errors import ModelError, did_you_mean
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
@@ -69,8 +69,7 @@ class VllmProcess:
         self._is_ready = False
         self._unanswered: set[int] = set()  # request ids; silence is only a hang while there are any, or during loading
         self._watch = HangWatch(self._child, self._log.fileno(), lambda: not self._is_ready or bool(self._unanswered))
-        self._listener = threading.Thread(target=self._listen, name="halo-forge-vllm", daemon=True)
-        self._listener.start()
+        self._listener = start_daemon("vllm", self._listen)
         self.send(first_message)
 
     def send(self, message: JSONObject) -> None:

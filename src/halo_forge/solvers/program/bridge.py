@@ -27,6 +27,7 @@ from http import HTTPStatus
 
 from halo_forge._util.http_head import LimitedHandler
 from halo_forge._util.json_size import BYTES_PER_VALUE
+from halo_forge._util.threads import start_daemon
 from halo_forge.models.messages import Reply
 from halo_forge.models.wire.served import APIS
 from halo_forge.models.wire.served.base import MODEL, Incoming, ServedApi
@@ -88,7 +89,7 @@ class Bridge:
         self._connections: set[socket.socket] = set()
         self._requests: list[_PendingRequest] = []
         self._warn_once = cache(_log.warning)
-        self._acceptor = _start_thread(self._accept)
+        self._acceptor = start_daemon("bridge", self._accept)
 
     def close(self) -> None:
         """Close all connections. Replies that the model still works on are dropped."""
@@ -113,7 +114,7 @@ class Bridge:
                     connection.close()
                     continue
                 self._connections.add(connection)
-            _start_thread(self._serve, connection)
+            start_daemon("bridge", self._serve, connection)
 
     def _serve(self, connection: socket.socket) -> None:
         try:
@@ -144,7 +145,7 @@ class Bridge:
             if len(self._requests) >= MAX_OPEN_REQUESTS:
                 raise RequestError(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
             self._requests.append(request := _PendingRequest(digest, client))
-        _start_thread(self._ask_model, request, incoming, claim)
+        start_daemon("bridge", self._ask_model, request, incoming, claim)
         return request
 
     def _ask_model(self, request: _PendingRequest, incoming: Incoming, claim: Claim) -> None:
@@ -307,9 +308,3 @@ def _stated_size(text: str, base: int, max_size: int) -> int:
             HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_BODY_BYTES // 1024**2} MB at most"
         )
     return size
-
-
-def _start_thread(work: Callable[..., None], *arguments: object) -> threading.Thread:
-    thread = threading.Thread(target=work, args=arguments, name="halo-forge-bridge", daemon=True)
-    thread.start()
-    return thread

@@ -1,8 +1,15 @@
-"""Repeats an action in the background, for example to show progress."""
+"""Runs work in the background, once or repeatedly."""
 
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+
+
+def start_daemon(name: str, work: Callable[..., object], *arguments: object) -> threading.Thread:
+    """Call ``work(*arguments)`` in a new thread, which does not keep the process from exiting."""
+    thread = threading.Thread(target=work, args=arguments, name=f"halo-forge-{name}", daemon=True)
+    thread.start()
+    return thread
 
 
 @contextmanager
@@ -14,8 +21,7 @@ def periodically(every_s: float, action: Callable[[], None]) -> Iterator[None]:
         while not ended.wait(every_s):
             action()
 
-    thread = threading.Thread(target=repeat, daemon=True)
-    thread.start()
+    thread = start_daemon("periodic", repeat)
     try:
         yield
     finally:
