@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from halo_forge.errors import SampleFileError
+from halo_forge.errors import SampleFileError, convert_errors
 from halo_forge.models.messages import Message, Tool, ToolCall, without_none
 from halo_forge.types import JSONObject
 from halo_forge.types.episode import Piece, Step, StoredRequest
@@ -156,14 +156,13 @@ def rebuilt_requests(steps: Sequence[Step]) -> list[SentRequest]:
     messages: list[tuple[Message, ...]] = []
     tools: list[tuple[Tool, ...]] = []
     for number, step in enumerate(steps, 1):
-        try:
+        what = f"the stored request of an episode's step {number} is damaged"
+        with convert_errors(LookupError, ValueError, to=SampleFileError, prefix=what):
             if step.request is None:
                 raise ValueError("it is missing")
             pieces = [_with_content(piece, messages) for piece in step.request.messages]
             messages.append(tuple(_entries(pieces, messages, Message)))
             tools.append(tuple(_entries(step.request.tools, tools, Tool)))
-        except (LookupError, ValueError) as error:
-            raise SampleFileError(f"the stored request of an episode's step {number} is damaged: {error}") from None
     return list(map(SentRequest, messages, tools))
 
 

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.download import unpack
-from halo_forge.errors import last_line
+from halo_forge.errors import convert_errors, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, short_digest
 from halo_forge.tasks.project.command import tree_archive
@@ -60,8 +60,7 @@ def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], director
         last_output = last_line(execution.stderr or execution.stdout)
         raise DependencyError(f"the command 'setup' failed: {how.splitlines()[0]} {last_output}".strip())
     (directory / _PREBUILT).mkdir()
-    try:
+    bad_archive = (tarfile.TarError, NotADirectoryError, IsADirectoryError, FileExistsError)
+    with convert_errors(*bad_archive, to=DependencyError, prefix="what the command 'setup' built can't be read"):
         unpack(execution.result, directory / _PREBUILT)
-    except (tarfile.TarError, NotADirectoryError, IsADirectoryError, FileExistsError) as error:
-        raise DependencyError(f"what the command 'setup' built can't be read: {error}") from error
     return "built", None

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.errors import JudgeError, last_line
+from halo_forge.errors import JudgeError, convert_errors, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH, speedups_enabled
 from halo_forge.tasks.dependencies.store import DependencyError
@@ -224,15 +224,13 @@ def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
 
 def read_archive(archive: bytes) -> dict[str, tuple[tarfile.TarInfo, bytes]]:
     """The files and links of a tar archive from the sandbox, by name. Nothing is written to disk."""
-    try:
-        with tarfile.open(fileobj=io.BytesIO(archive), mode="r:") as members:
-            return {
-                member.name: (member, archive[member.offset_data : member.offset_data + member.size])
-                for member in members
-                if member.isreg() or member.issym()
-            }
-    except tarfile.TarError as error:
-        raise JudgeError(f"an archive from the sandbox can't be read: {error}") from error
+    as_judge_error = convert_errors(tarfile.TarError, to=JudgeError, prefix="an archive from the sandbox can't be read")
+    with as_judge_error, tarfile.open(fileobj=io.BytesIO(archive), mode="r:") as members:
+        return {
+            member.name: (member, archive[member.offset_data : member.offset_data + member.size])
+            for member in members
+            if member.isreg() or member.issym()
+        }
 
 
 def with_cpu(cpu_s: float, memory_mb: int) -> ResourceLimits:
