@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from halo_forge.errors import JudgeError
+from halo_forge.errors import JudgeError, UserError
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.swe_bench import archives, cache, clones, costs, set_up, verifier
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment
@@ -121,7 +121,7 @@ def test_the_guard_and_the_note_have_the_size_of_the_plan(
     (note,) = (event.text for event in events if isinstance(event, Note))
     assert f"about {planned / 1e9:.1f} GB" in note
     monkeypatch.setattr(set_up, "free_bytes", lambda path: planned - 10)
-    with pytest.raises(cache.CacheError, match=re.escape(f"needs about {planned / 1e9:.1f} GB")):
+    with pytest.raises(UserError, match=re.escape(f"needs about {planned / 1e9:.1f} GB")):
         set_up.prepare_instances([instance], judge, ignore, builds=True, dry_run=False)
 
 

@@ -37,10 +37,6 @@ _FULL_BELOW_BYTES = 50_000_000  # tools remove their partial files, so a full di
 _held_locks: dict[Path, int] = {}  # the entries that this process has locked against eviction
 
 
-class CacheError(UserError):
-    """The cache can't be written. It concerns every instance, so a run does not start."""
-
-
 def root() -> Path:
     """The directory of all entries, whether it exists or not."""
     return part_directory(KIND).resolve()
@@ -62,15 +58,15 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
         tick: called repeatedly while another process builds the entry. It may raise.
 
     Raises:
-        CacheError: the cache can't be written.
+        UserError: the cache can't be written. That concerns every instance, so a run does not start.
     """
     if fresh or not is_complete(path):
         try:
-            with exclusive_lock(path.name, tick, CacheError):
+            with exclusive_lock(path.name, tick, UserError):
                 if fresh or not is_complete(path):  # another process may have built it meanwhile
                     _build(path, fill)
         except OSError as error:
-            raise CacheError(unwritable_message(root(), error)) from error
+            raise UserError(unwritable_message(root(), error)) from error
         evict(path, max_bytes=limit_bytes(), min_idle_s=_IN_USE_S)
     with suppress(OSError):  # the cache may belong to a different user
         os.utime(path)  # mark it as recently used
@@ -108,4 +104,4 @@ def limit_bytes() -> float:
     with suppress(ValueError):
         if 0 <= float(limit_gb) < math.inf:
             return float(limit_gb) * 1e9
-    raise CacheError(f"{LIMIT_VARIABLE} is {quote(limit_gb)}; give a number of gigabytes, such as 30")
+    raise UserError(f"{LIMIT_VARIABLE} is {quote(limit_gb)}; give a number of gigabytes, such as 30")

@@ -15,7 +15,7 @@ from statistics import fmean
 
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.text import format_bytes
-from halo_forge.errors import Cancelled, pluralise
+from halo_forge.errors import Cancelled, UserError, pluralise
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import archives, cache, costs
@@ -154,7 +154,7 @@ def _remaining_steps(instances: Sequence[Instance], verifier: InstanceVerifier) 
         require_rattler()
         needed, free = sum(step.cost.size_bytes for step in steps), free_bytes(cache.root())
         if needed > free:
-            raise cache.CacheError(
+            raise UserError(
                 f"setting up {pluralise(len(instances), 'instance')} needs about {needed / 1e9:.1f} GB, "
                 f"and {cache.root()} has room for {free / 1e9:.1f} GB; "
                 "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
