@@ -87,10 +87,6 @@ class PhaseFailed(HaloForgeError):
     """A phase of RAFT ended before all its samples were generated and judged."""
 
 
-class SuiteFailed(HaloForgeError):
-    """Every run of a suite has failed. Each run has already reported its own error."""
-
-
 class RunKilled(HaloForgeError):
     """The process that executed a run ended without a result. Finished work is kept."""
 

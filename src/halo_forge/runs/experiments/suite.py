@@ -16,15 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
-from halo_forge.errors import (
-    Cancelled,
-    EngineError,
-    HaloForgeError,
-    ResultFileError,
-    SuiteFailed,
-    pluralise,
-    stop_if_cancelled,
-)
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, pluralise, stop_if_cancelled
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results import load_results
@@ -76,7 +68,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, outdate
 
     Raises:
         UserError: a cell has a mistake; nothing was run.
-        SuiteFailed: no cell has a result.
+        HaloForgeError: no cell has a result. Each run has already reported its own error.
         Cancelled: `cancel` was set. Finished work is kept.
     """
     specs = _with_common_prompts(suite.specs(), listener)
@@ -109,7 +101,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, outdate
             failures[cell] = failure
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
     if not results:
-        raise SuiteFailed("no run of the suite has a result; fix the causes above, and run the same command again")
+        raise HaloForgeError("no run of the suite has a result; fix the causes above, and run the same command again")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
     table = replace(table, remarks=(*failed, *table.remarks))

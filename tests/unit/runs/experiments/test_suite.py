@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import Cancelled, SuiteFailed
+from halo_forge.errors import Cancelled, HaloForgeError
 from halo_forge.models import fim
 from halo_forge.runs import fields, publish
 from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
@@ -177,7 +177,7 @@ def test_a_failing_cell_stops_no_other() -> None:
         == [f"{name} on p failed: {why}" for name, why in reasons.items()]
     )
     assert any("the model's function raised KeyError(1)" in note for note in events.notes)
-    assert refusal(measured, suite(models[2]), kind=SuiteFailed) == (
+    assert refusal(measured, suite(models[2]), kind=HaloForgeError) == (
         "no run of the suite has a result; fix the causes above, and run the same command again"
     )
 
@@ -385,6 +385,7 @@ def test_cells_whose_names_join_to_one_title_are_all_checked() -> None:
 
 def test_one_run_and_one_sample_are_singular() -> None:
     write_answers("bad.jsonl", a=[NO_CODE])
-    refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=SuiteFailed)
+    message = refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=HaloForgeError)
+    assert message.startswith("no run of the suite has a result")
     assert events.of(Waiting)[0] == Waiting("checking 1 run")
     assert events.alarms[-1] == "bad on p failed: 1 sample is missing"
