@@ -291,7 +291,8 @@ def read_problem(record: Record, form: Format, source: Source) -> Problem:
         raise source.invalid(f"{what}; if the key means something else, rename it", record)
     if record.is_text and "suffix" in form.keys and "suffix" in record.columns:  # a cell beside a gap may be empty
         before_gap = "prefix" if "prefix" in record.columns and "prompt" not in record.data else "prompt"
-        record = replace(record, data={"suffix": ""} | ({before_gap: ""} if suffix else {}) | record.data)
+        is_at_start = suffix and "prompt" not in form.renamed(record.data).values()  # a `question` is the prompt
+        record = replace(record, data={"suffix": ""} | ({before_gap: ""} if is_at_start else {}) | record.data)
     if new_key_by_old := form.renamed(record.data):
         other_fields = {key: value for key, value in record.data.items() if key not in new_key_by_old}
         record = replace(record, data=other_fields | {new: record.data[old] for old, new in new_key_by_old.items()})

@@ -157,6 +157,12 @@ def test_the_code_before_a_gap_may_be_an_empty_cell() -> None:
     assert (problem.prompt, problem.suffix) == ("", "= 1")
 
 
+def test_the_code_before_a_gap_may_be_in_a_column_with_another_name() -> None:
+    Path("p.csv").write_text("id,question,suffix,language,stdin,expected_output\na,print(,),python,1,1\n")
+    (problem,) = load_problems("p.csv").problems
+    assert (problem.prompt, problem.suffix) == ("print(", ")")
+
+
 def test_a_limit_and_dates_choose_among_the_listed_ids() -> None:
     write_lines("p.jsonl", ({"id": name, "prompt": "x", "date": f"2025-0{n}-01"} for n, name in enumerate("abcd", 1)))
     assert [p.id for p in load_problems("p.jsonl", 2, only=["d", "c", "a"]).problems] == ["a", "c"]
