@@ -18,11 +18,11 @@ from halo_forge.errors import UserError
 from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.problems.code_prompts import language_of_code
+from halo_forge.problems.fields import is_prose
 from halo_forge.runs.identity import FORMAT, Hashes, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
-from halo_forge.types import JSONObject, Language, Problem, TestStyle
+from halo_forge.types import JSONObject, Language, Problem
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,13 +91,15 @@ def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifie
     """
     yield problem
     has_default_language = problem.language_is_inferred and verifier == stored.get("verifier")
-    if stored["format"] in (2, 3, 4):  # these overlooked a suffix, and the language that a prompt's code shows
-        is_untested_code = problem.prompt_seems_code and problem.test_style is TestStyle.COMPILE
-        has_default_language |= is_untested_code or language_of_code(problem.prompt, {}) is problem.language
+    if stored["format"] in (2, 3, 4):  # these overlooked a suffix, and the language of a prompt that is code
+        has_default_language |= problem.tests is None and not is_prose(problem.prompt)
         if problem.suffix is not None:
             problem = replace(problem, suffix=None, prompt_is_code=False)
     if has_default_language:  # earlier versions took no language from the prompt
         yield replace(problem, language=Language.CPP if problem.tests is None else Language.PYTHON)
+    may_be_data_set_row = problem.language is Language.PYTHON and (problem.tests is not None or problem.any_language)
+    if stored["format"] == 2 and may_be_data_set_row:  # it overlooked tests under other keys, such as `unit_tests`
+        yield replace(problem, language=Language.CPP)
 
     # In the cells of a table, they kept carriage returns and the space after a comma.
     is_spreadsheet = source.lower().removesuffix(".gz").endswith((".csv", ".tsv", ".xlsx"))

@@ -163,6 +163,8 @@ def test_new_settings_of_a_problem_are_no_misreading(change: dict[str, Any], sto
     [
         {"prompt": "import os\n", "expected_output": "1"},
         {"prompt": "import a.B;\n", "metadata": {"file": "A.java"}},
+        {"prompt": "import a.B;\n", "metadata": {"file": "A.java"}, "expected_output": "1"},
+        {"prompt": "class A {\n", "metadata": {"file": "A.java"}, "suffix": "}"},
         {"prompt": "int f() {\n", "suffix": "}"},
         {"prompt": "def f():\n", "suffix": "f()"},
     ],
@@ -174,6 +176,25 @@ def test_only_version_1_0_overlooked_a_suffix_and_the_language_of_code(keys: JSO
         earlier = earlier_problems(FILES, stored | {"format": stored_format}, problems, spec())
         assert earlier is not None
         assert earlier.are_corrected is (stored_format == 4)
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"test": "assert f() == 1"},
+        {"unit_tests": "assert f() == 1"},
+        {"ground_truth": "assert f() == 1"},
+        {"test_cases": [{"input": "1", "output": "1"}]},
+    ],
+)
+def test_only_format_2_took_a_problem_with_the_tests_of_a_data_set_for_cpp(keys: JSONObject) -> None:
+    former = replace(CPP, prompt="Write it in Python.")
+    write_lines("p.jsonl", [{"id": "a", "prompt": former.prompt, **keys}])
+    problems, stored = load_problems("p.jsonl"), identity_of(problem_set(former))
+    for stored_format in (2, 3):
+        earlier = earlier_problems(FILES, stored | {"format": stored_format}, problems, spec())
+        assert earlier is not None
+        assert earlier.are_corrected is (stored_format == 2)
 
 
 def test_the_language_of_another_verifier_is_no_misreading() -> None:
