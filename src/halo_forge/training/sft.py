@@ -63,6 +63,10 @@ class SftPaths(CyclePaths):
 
     record = property(lambda self: self.root / "sft.json")
 
+    def was_finished(self) -> bool:
+        """Whether a training has ended here. Without ``--fresh``, it is only repeated if its files have changed."""
+        return self.record.exists() or (self.root / done_marker.NAME).exists()
+
 
 def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> TrainingResult:
     """Train the model, unless the output directory has the finished training already.
@@ -127,7 +131,8 @@ def _train(
     paths = SftPaths(Path(spec.output))
     check_writable(paths.root, str(paths.root))
     done_marker.refuse_if_locked(paths.root)
-    check_movable(paths.root, training_outputs(paths, exports=exporter is not None) if spec.fresh else ())
+    if spec.fresh or paths.was_finished():
+        check_movable(paths.root, training_outputs(paths, exports=exporter is not None))
 
     style = PromptStyle(spec.prompt_style)
     columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None
@@ -150,8 +155,7 @@ def _train(
     try_training(trainer, base, settings, exporter, paths.root, disk)
 
     done_marker.lock_directory(paths.root)
-    was_finished = paths.record.exists() or (paths.root / done_marker.NAME).exists()
-    if spec.fresh or was_finished:  # a finished model is only trained again if its files have changed
+    if spec.fresh or paths.was_finished():
         set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers

@@ -148,6 +148,10 @@ def test_a_folder_that_cannot_be_kept_aside_is_refused_before_the_trial(
     with pytest.raises(StoreError, match="cannot be kept aside from within"):
         sft._train(SftSpec(**PLAIN, output=".", fresh=True), unused, Path("m"), unused, ignore, threading.Event())
 
+    Path(done_marker.NAME).touch()  # a finished model that has lost a file is kept aside without --fresh
+    with pytest.raises(StoreError, match="cannot be kept aside from within"):
+        sft._train(SftSpec(**PLAIN, output="."), unused, Path("m"), unused, ignore, threading.Event())
+
     Path("plan.json").touch()
     spec = RaftSpec(model="smollm2-135m", prompts="demo-train", fresh=True)
     with pytest.raises(StoreError, match="cannot be kept aside from within"):
