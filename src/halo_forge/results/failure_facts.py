@@ -29,7 +29,7 @@ _DOWNLOAD = re.compile(
     (?:(?:if|then|elif|else|while|until|do|[!{]|\w+=\S*+|timeout[ ]\w+|conda[ ]run(?:[ ]-n[ ]\S+)?
         |(?:sudo|env|time|nohup|xargs|uv|\S{0,300}python[\d.]*)(?:[ ]-\w+){0,3})[ ]+){0,6} (?:\S{0,300}/)?
     (?: pip[\d.x]*[ ]+(?:-\S+[ ]+){0,3}(?:install|download)
-        (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-quiet)){0,5}[ ]/  # unless local
+        (?!(?:[ ]-(?:[qvU]+|-no-\S+|-editable|-force-reinstall|-upgrade|-user|-quiet)){0,5}[ ]/  # unless local
           |[^;&|\n]*(?:--no-index|--help|[ ]-e[ .](?!git\+)|[ ][^\s:]+\.whl
             |(?<!-[crt])(?<!--target)(?<!--constraint)(?<!--requirement)[ ]['"]?\.))
       | (?:apt|apt-get|apk|yum|dnf|conda|(?:micro)?mamba|uv|poetry|pipenv|pdm|p?npm|yarn|cargo|gem|bundle|composer
@@ -37,7 +37,7 @@ _DOWNLOAD = re.compile(
         (?:install|update|add|require|sync|tidy|get|fetch|download|c?i)\b
         (?![ ]\.|[^;&|\n]*--(?:offline|local|list|path|help))
       | (?:curl|wget|git[ ]+clone)(?![^;&|\n]{0,300}(?:[ '"@]|//)(?:localhost|127\.|0\.0\.0\.0|\[::1\]))
-        [ ][^;&|\n]{0,300}?(?:(?:https?|ftp|git|ssh)://|git@|(?<!\S)[\w.-]+\.(?:com|org|net)(?![\w.]))
+        [ ][^;&|\n]{0,300}?(?:(?:https?|ftp|git|ssh)://|git@|(?<![^\s'"])[\w.-]+\.(?:com|org|net)(?![\w.]))
       | git[ ]+(?:-C[ ]\S+[ ]+)?(?:fetch|pull|ls-remote)\b
     )""",
     re.MULTILINE | re.VERBOSE,
