@@ -16,7 +16,7 @@ from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import truncate
-from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
+from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.schema import Result
@@ -181,7 +181,8 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
     counts = with_stored_ids(result).problems or {}
     differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if differing:
-        yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
+        share = f"{differing} of {pluralise(len(counts), 'problem')}"
+        yield f"The samples do not belong to this result: the counts of {share} differ."
     found = sum(len(answer.later) for answer in answers)
     count = sum(later.samples + later.unscored for later in result.later_tries.values())
     if not differing and found < count:

@@ -19,7 +19,7 @@ from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.inspecting import overview_of, samples_of
-from halo_forge.results.schema import AgentCount, LaterTry, Result, RunState, Unfinished
+from halo_forge.results.schema import AgentCount, LaterTry, ProblemCount, Result, RunState, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Feedback, Language, Outcome, Problem
@@ -135,6 +135,11 @@ def test_other_samples_are_noticed_even_if_none_fits_or_the_tries_are_missing(
     samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:kept_lines]))
     copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=1)}})
     assert "do not belong to this result" in evidence_of(copied).gaps[0]
+
+
+def test_a_single_problem_whose_samples_differ_is_named_in_the_singular(result: Result) -> None:
+    other = result.model_copy(update={"problems": {"other": ProblemCount(n=1, c=1)}})
+    assert evidence_of(other).gaps[0].endswith("the counts of 1 of 1 problem differ.")
 
 
 def test_a_missing_file_of_problems_is_named(result: Result, tmp_path: Path) -> None:
