@@ -19,8 +19,8 @@ from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, pluralise, stop_if_cancelled
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
-from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, lacks_tries
+from halo_forge.results.find import load_results, unfinished_run
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_in_child
@@ -225,6 +225,8 @@ def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard
 def _complete_result(suite: Suite, spec: RunSpec, inputs_hash: str) -> Result | None:
     """The stored result of `spec`, if it was recorded as complete with these inputs; otherwise ``None``."""
     if spec.results_jsonl and not sample_results_output(spec, Path(str(spec.output))).path.exists():
+        return None
+    if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
         return None
     with contextlib.suppress(OSError, ResultFileError):
         if _line_of(spec, inputs_hash) in (suite.folder / _COMPLETE_CELLS_FILE).read_bytes():

@@ -131,6 +131,22 @@ def test_a_fresh_suite_that_stops_in_its_first_cell_resumes_without_the_old_resu
     assert (Path("out/p/f.samples.jsonl.old-1").exists(), list(Path("out/p").glob("*.old-2"))) == (True, [])
 
 
+def test_a_cell_that_was_stopped_while_it_was_judged_again_is_resumed() -> None:
+    def stop_in_first_cell(event: object) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    cancel = threading.Event()
+    measured(suite(M))
+    with pytest.raises(Cancelled):
+        run_suite(replace(suite(M), rejudge=True), stop_in_first_cell, cancel)
+
+    found, events = measured(suite(M))
+    assert cells(events) == ["[1/1] m on p"]
+    assert len(found.results["m", "p"].records()) == 4
+    assert cells(measured(suite(M))[1]) == ["[1/1] m on p: complete"]
+
+
 def test_a_complete_cell_writes_its_deleted_results_jsonl_again() -> None:
     with_file, file = suite(BAD, results_jsonl=True), Path("out/p/bad_results.jsonl")
     measured(with_file)
