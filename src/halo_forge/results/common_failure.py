@@ -29,6 +29,7 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
     r"\s|$|.*[:,]$|# "  # an indented or empty line, "Traceback (…):" or "# package"
     r"|\S+:\d+($|:   )"  # "main.js:1" or "a.h:1:2:   required from …"
     r"|(\S+ )?(?i:warning|note|notice|deprecated):"  # a compiler, a linker or PHP continues after such a line
+    r"|\S+ \w+Warning:"  # so do Python and Node after "main.py:2: UserWarning:"
     r"|(exit status \d+|ended by SIGABRT)$|\d+ of \d+ tests? did not pass|.*: (failed|did not run)$"
 )
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"

@@ -249,6 +249,8 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
         ("Warning: Undefined variable $x in a.php on line 1\n", "Fatal error: Uncaught A", "Fatal error: Uncaught B"),
         ("Deprecated: trim(): Passing null in a.php\n", "Fatal error: Uncaught A", "Fatal error: Uncaught B"),
         ("a.c:(.text+0x9): warning: the `gets' function is dangerous\n", "undefined reference", "multiple definition"),
+        ("exit status 1\nmain.py:{line}: SyntaxWarning: invalid escape\n  f()\n", "no input", "bad usage"),
+        ("exit status 1\n(node:7) ExperimentalWarning: fetch is experimental\n", "no input", "bad usage"),
         ("exit status 1\n\n/tmp/main.js:{line}\n", "throw null", "throw undefined"),
     ],
 )
