@@ -16,6 +16,7 @@ from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.resume import StoredProgress
 from halo_forge.training import done_marker
 from halo_forge.training import plan as plans
+from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import Speeds
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
@@ -191,9 +192,31 @@ def test_failed_requests_are_planned_until_the_cycle_has_kept_samples(tmp_path: 
     cycle.samples.write_text(json.dumps({"missing": 0, "unscored": 3}))
     assert preview(setup).cost
 
-    cycle.examples.touch()
+    keep_a_sample(cycle)
     run = preview(setup).runs[1]
     assert (run.cost, run.completion_tokens, run.disk_bytes) == (0, 0, 0)
+
+    cycle.examples.write_bytes(b"")  # the cycle has to select again, and first repeats those requests
+    assert preview(setup).cost
+
+
+def keep_a_sample(cycle: plans.CyclePaths) -> None:
+    cycle.selection.write_text(json.dumps({"kept": 1}))
+    write_examples(cycle.examples, [Example((1,), (2,))])
+
+
+@pytest.mark.usefixtures("without_weights")
+def test_deleted_samples_are_planned_only_if_a_training_still_needs_them(tmp_path: Path) -> None:
+    setup = set_up(tmp_path, teacher="no-such-model", teacher_option=["price-in=1", "price-out=2"])
+    cycle = setup.paths.cycle(1)
+    cycle.root.mkdir()
+    cycle.samples.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
+    keep_a_sample(cycle)
+    assert preview(setup).cost
+
+    done_marker.mark_complete(cycle.root, [])
+    assert dry_run_preview(setup).cost == 0
+    assert preview(replace(setup, plan=replace(setup.plan, cycles=2))).cost
 
 
 def test_a_fresh_run_is_planned_without_the_thinking_of_the_stored_one(tmp_path: Path) -> None:

@@ -134,12 +134,7 @@ class Cycles:
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
         plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
-        learners = [self.paths.cycle(later) for later in range(number, plan.cycles + 1)]
-        if number == 1 and plan.control is not None:
-            learners.append(self.paths.sham)
-        is_learned = all(done_marker.is_complete(learner.root) for learner in learners)
-        is_drawn = is_complete(cycle_paths.samples, allow_unjudged=True, allow_lost=is_learned)
-        if is_drawn and _kept_count(cycle_paths) and not runner.rejudges_earlier:
+        if is_drawn(plan, self.paths, number) and not runner.rejudges_earlier:
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
@@ -298,6 +293,15 @@ class Cycles:
         files.atomic_write(cycle_paths.record, [encode_document(record)])
         records = (cycle_paths.record.name, cycle_paths.examples.name, cycle_paths.selection.name)
         done_marker.mark_complete(cycle_paths.root, [ADAPTER, FINAL_MODEL, *records])
+
+
+def is_drawn(plan: Plan, paths: RunPaths, number: int) -> bool:
+    """Whether a cycle has kept samples and needs no more. They may be lost once every model has learned them."""
+    cycle_paths, learners = paths.cycle(number), [paths.cycle(later) for later in range(number, plan.cycles + 1)]
+    if number == 1 and plan.control is not None:
+        learners.append(paths.sham)
+    is_learned = all(done_marker.is_complete(learner.root) for learner in learners)
+    return is_complete(cycle_paths.samples, allow_unjudged=True, allow_lost=is_learned) and _kept_count(cycle_paths) > 0
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:

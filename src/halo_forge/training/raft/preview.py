@@ -42,6 +42,7 @@ from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
+from halo_forge.training.raft.loop import is_drawn
 from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
 from halo_forge.training.resume import check_resumable, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
@@ -105,7 +106,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         is_kept = not fresh and all(is_complete(training.root) for training in trainings.get(output.stem, ()))
         is_kept = is_kept and output not in outdated
         run = workload.plan(title, output, engine, peek(RunFiles.of(output)) if is_kept else StoredProgress())
-        if is_kept and _is_sampled(output):  # a cycle may have needed fewer samples than its limit
+        if is_kept and _is_sampled(output, plan, paths):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
         run = with_typical_usage(run, workload)
@@ -137,10 +138,10 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     return DryRun(tuple(run for run in phases() if run.problems), _precision(plan, paths, parts.test))
 
 
-def _is_sampled(output: Path) -> bool:
+def _is_sampled(output: Path, plan: Plan, paths: RunPaths) -> bool:
     """Whether a phase will generate nothing more. A cycle repeats its failed requests only until it keeps samples."""
-    cycle = CyclePaths(output.parent)
-    return is_phase_complete(output, allow_unjudged=output == cycle.samples and cycle.examples.exists())
+    cycle_of = {paths.cycle(number).samples: number for number in range(1, plan.cycles + 1)}
+    return is_phase_complete(output) or (output in cycle_of and is_drawn(plan, paths, cycle_of[output]))
 
 
 def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Precision, ...]:
@@ -206,7 +207,7 @@ def dry_run_preview(setup: Setup) -> DryRun:
     plan, source, paths, parts, fresh = setup.plan, setup.source, setup.paths, setup.parts, setup.spec.fresh
     base, student, downloads = _plan_student(source, plan, (*parts.train, *parts.dev, *parts.test))
     teacher = _UNKNOWN_ENGINE
-    if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples)):
+    if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples, plan, paths)):
         style = plan.settings.prompt_style if base is None else load_tokenizer(base, student_sampling(plan)).style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
         with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
