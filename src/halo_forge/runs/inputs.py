@@ -188,9 +188,9 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
         raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
     if len(pool) < count:
         raise UserError(f"--n-few-shot {count}: {file} has only {pluralise(len(pool), 'problem')} with a solution")
-    needed = {problem.language for problem in problems.problems}
+    needed = {p.language for p in problems.problems if p.fault is None}  # an unreadable problem is marked as Python
     offered = {problem.language for problem in pool}
-    if needed.isdisjoint(offered):
+    if needed and needed.isdisjoint(offered):
         raise UserError(
             f"--few-shot {file} is {', '.join(sorted(offered))}, and the problems are {', '.join(sorted(needed))}; "
             "take other examples, or add the key 'language' to them"

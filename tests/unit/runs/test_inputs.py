@@ -18,6 +18,7 @@ from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import load_problems
 from halo_forge.runs import inputs
 from halo_forge.runs.inputs import choose_problems, download_model, id_file, load_few_shot, read_ids, trainable
+from halo_forge.types import Language, Problem
 from halo_forge.types.events import Done, Waiting
 from support.running import Events, problem, refusal, spec, write_lines, write_problems
 
@@ -79,6 +80,14 @@ def test_few_shot_examples_need_solutions_in_the_language_of_the_problems() -> N
     assert ([one.id for one in shots(1).pool], shots(0)) == (["b", "x"], None)
     assert refusal(shots, 2).startswith("--n-few-shot 2: problem 'b' is in s.jsonl itself and would get only 1;")
     assert refusal(shots, 3) == "--n-few-shot 3: s.jsonl has only 2 problems with a solution"
+
+
+def test_an_unreadable_problem_has_no_language_that_few_shot_examples_could_match() -> None:
+    write_problems("x", "s.jsonl", solution="x", language="python")
+    problems = load_problems("p.jsonl")
+    problems = problems.keeping((*problems.problems, Problem("broken", "", Language.PYTHON, fault="unreadable")))
+    message = refusal(load_few_shot, spec(few_shot="s.jsonl", n_few_shot=1), problems, Events())
+    assert message.startswith("--few-shot s.jsonl is python, and the problems are bash;")
 
 
 def test_a_built_in_model_is_downloaded_with_progress_or_replaced_by_its_fallback(
