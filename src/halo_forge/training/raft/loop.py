@@ -128,17 +128,18 @@ class Cycles:
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
         """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
         for number in range(1, up_to + 1):
-            if self.merged is KeepMerged.CHOSEN and number not in needed:
+            is_unwanted = self.merged is KeepMerged.CHOSEN and number not in needed
+            if is_unwanted or not self.paths.cycle(number).final_model.exists():  # a lost copy of the adapter
                 drop_merged_weights(self.paths.cycle(number))
 
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
-        plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
+        plan, runner = self.plan, self.runner
         if is_drawn(plan, self.paths, number) and not runner.rejudges_earlier:
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
-        ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
+        ids, output, rounds = self.paths.ids("train"), self.paths.cycle(number).samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
             self.trainer.listener(Phase(f"{title} from the teacher"))
             runner.sample_teacher(plan.teacher, self.load_tokenizer().style, ids, output, rounds)
