@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shlex
+import shutil
 import threading
 from contextlib import nullcontext
 from dataclasses import asdict, replace
@@ -742,6 +743,20 @@ def test_lost_samples_are_drawn_again_for_a_deleted_cycle_before_a_finished_one(
         (done.root / NAME).write_text('{"files": {}}')
     cycles(replace(PLAN, revision=1), tmp_path).draw(1)
     assert len(specs) == 1
+
+
+@pytest.mark.parametrize(("has_later_result", "runs"), [(True, 0), (False, 1)])
+def test_lost_samples_are_drawn_again_for_the_rounds_of_a_later_cycle(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_later_result: bool, runs: int
+) -> None:
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
+    result.with_name(NAME).write_text('{"files": {}}')
+    second = shutil.copytree(result.parent, RunPaths(tmp_path).cycle(2).root)
+    if not has_later_result:
+        (second / result.name).unlink()
+    cycles(replace(PLAN, revision=1, cycles=2), tmp_path).draw(1)
+    assert len(specs) == runs
 
 
 SCRIPTED = RunSettings(workers=1, hardware_metrics=False)

@@ -297,12 +297,12 @@ class Cycles:
 
 
 def is_drawn(plan: Plan, paths: RunPaths, number: int) -> bool:
-    """Whether a cycle has kept samples and needs no more. They may be lost once every model has learned them."""
-    cycle_paths, learners = paths.cycle(number), [paths.cycle(later) for later in range(number, plan.cycles + 1)]
-    if number == 1 and plan.control is not None:
-        learners.append(paths.sham)
-    is_learned = all(done_marker.is_complete(learner.root) for learner in learners)
-    return is_complete(cycle_paths.samples, allow_unjudged=True, allow_lost=is_learned) and _kept_count(cycle_paths) > 0
+    """Whether a cycle has kept samples and needs no more. They may be lost once no training or round reads them."""
+    sham = [paths.sham] if number == 1 and plan.control is not None else []
+    cycle, *later = map(paths.cycle, range(number, plan.cycles + 1))
+    is_learned = all(done_marker.is_complete(learner.root) for learner in (cycle, *later, *sham))
+    is_unused = is_learned and (not later or is_drawn(plan, paths, number + 1))
+    return is_complete(cycle.samples, allow_unjudged=True, allow_lost=is_unused) and _kept_count(cycle) > 0
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
