@@ -174,13 +174,12 @@ def _plan_student(
     source: ModelSource, plan: Plan, problems: Sequence[Problem]
 ) -> tuple[Path | None, EnginePlan, list[Download]]:
     """The directory of the weights (``None`` until downloaded or unpacked), and what `_plan_engine` returns."""
-    settings = plan.settings
     refuse_untrainable(source)
     check_engines(plan)
     if (download := missing_download(source)) is not None:
-        return None, EnginePlan(settings.engine), [download]
+        return None, EnginePlan(plan.settings.engine), [download]
     if (file := gguf_file(source)) is not None:  # it is unpacked only when the run starts
-        return None, EnginePlan(settings.engine, context=gguf.read_header(file).context_length), []
+        return None, EnginePlan(plan.settings.engine, context=gguf.read_header(file).context_length), []
     base = local_path(source) or fetch(str(source.hub_id))
     tokenizer = partial(load_tokenizer, base, student_sampling(plan))
     return base, _checked_student(replace(plan, base=base), problems, tokenizer), []
