@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shlex
+import shutil
 import threading
 from contextlib import nullcontext
 from dataclasses import asdict, replace
@@ -283,6 +284,15 @@ def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_training_needs_them
     RunFiles.of(result).samples.unlink()
     cycles(replace(PLAN, revision=1, cycles=last_cycle, control=control), tmp_path).draw(1)
     assert len(specs) == runs
+
+
+def test_a_cycle_that_has_lost_the_copy_of_its_adapter_gets_another(tmp_path: Path) -> None:
+    first = RunPaths(tmp_path).cycle(1)
+    first.adapter.mkdir(parents=True)
+    (first.adapter / "adapter_config.json").write_text("{}")
+    (first.root / NAME).write_text('{"files": {}}')  # after --keep-merged chosen, it does not list final_model
+    cycles(PLAN, tmp_path).keep_merged({1}, up_to=1)
+    assert [file.name for file in first.final_model.iterdir()] == ["adapter_config.json"]
 
 
 def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path) -> None:
@@ -733,6 +743,20 @@ def test_lost_samples_are_drawn_again_for_a_deleted_cycle_before_a_finished_one(
         (done.root / NAME).write_text('{"files": {}}')
     cycles(replace(PLAN, revision=1), tmp_path).draw(1)
     assert len(specs) == 1
+
+
+@pytest.mark.parametrize(("has_later_result", "runs"), [(True, 0), (False, 1)])
+def test_lost_samples_are_drawn_again_for_the_rounds_of_a_later_cycle(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_later_result: bool, runs: int
+) -> None:
+    specs, result = executed(monkeypatch, missing=0), drawn(tmp_path, kept=3, unscored=0)
+    result.write_text(json.dumps({"missing": 0, "unscored": 0, "samples": {"total": 3}}))
+    result.with_name(NAME).write_text('{"files": {}}')
+    second = shutil.copytree(result.parent, RunPaths(tmp_path).cycle(2).root)
+    if not has_later_result:
+        (second / result.name).unlink()
+    cycles(replace(PLAN, revision=1, cycles=2), tmp_path).draw(1)
+    assert len(specs) == runs
 
 
 SCRIPTED = RunSettings(workers=1, hardware_metrics=False)

@@ -128,22 +128,18 @@ class Cycles:
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
         """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
         for number in range(1, up_to + 1):
-            if self.merged is KeepMerged.CHOSEN and number not in needed:
+            is_unwanted = self.merged is KeepMerged.CHOSEN and number not in needed
+            if is_unwanted or not self.paths.cycle(number).final_model.exists():  # a lost copy of the adapter
                 drop_merged_weights(self.paths.cycle(number))
 
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
-        plan, runner, cycle_paths = self.plan, self.runner, self.paths.cycle(number)
-        learners = [self.paths.cycle(later) for later in range(number, plan.cycles + 1)]
-        if number == 1 and plan.control is not None:
-            learners.append(self.paths.sham)
-        is_learned = all(done_marker.is_complete(learner.root) for learner in learners)
-        is_drawn = is_complete(cycle_paths.samples, allow_unjudged=True, allow_lost=is_learned)
-        if is_drawn and _kept_count(cycle_paths) and not runner.rejudges_earlier:
+        plan, runner = self.plan, self.runner
+        if is_drawn(plan, self.paths, number) and not runner.rejudges_earlier:
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
-        ids, output, rounds = self.paths.ids("train"), cycle_paths.samples, self._rounds(number)
+        ids, output, rounds = self.paths.ids("train"), self.paths.cycle(number).samples, self._rounds(number)
         if number == 1 and plan.teacher is not None:
             self.trainer.listener(Phase(f"{title} from the teacher"))
             runner.sample_teacher(plan.teacher, self.load_tokenizer().style, ids, output, rounds)
@@ -298,6 +294,15 @@ class Cycles:
         files.atomic_write(cycle_paths.record, [encode_document(record)])
         records = (cycle_paths.record.name, cycle_paths.examples.name, cycle_paths.selection.name)
         done_marker.mark_complete(cycle_paths.root, [ADAPTER, FINAL_MODEL, *records])
+
+
+def is_drawn(plan: Plan, paths: RunPaths, number: int) -> bool:
+    """Whether a cycle has kept samples and needs no more. They may be lost once no training or round reads them."""
+    sham = [paths.sham] if number == 1 and plan.control is not None else []
+    cycle, *later = map(paths.cycle, range(number, plan.cycles + 1))
+    is_learned = all(done_marker.is_complete(learner.root) for learner in (cycle, *later, *sham))
+    is_unused = is_learned and (not later or is_drawn(plan, paths, number + 1))
+    return is_complete(cycle.samples, allow_unjudged=True, allow_lost=is_unused) and _kept_count(cycle) > 0
 
 
 def _kept_count(cycle_paths: CyclePaths) -> int:
