@@ -21,10 +21,12 @@ Cells = dict[tuple[str, str], Result]
 
 def as_grid(results: Sequence[Result]) -> Cells | None:
     """The results as cells of a table; ``None`` if all are on one benchmark, or no two share a row or column."""
-    groups = _by_benchmark(results)
+    # A file of samples has only ids, which different sets may share. Its run's result tells the sets apart.
+    groups = _by_benchmark([_result_of_run(result).model_copy(update={"path": result.path}) for result in results])
     if len(groups) < 2:
         return None
-    model_of = _model_names(groups)
+    by_path = {result.path: result for result in results}
+    model_of = _model_names([[by_path[result.path] for result in group] for group in groups])
     benchmarks = zip(_benchmark_names(groups, set(model_of.values())), groups, strict=True)
     benchmark_of = {result.path: name for name, group in benchmarks for result in group}
     if len(set(model_of.values())) == len(groups) == len(results):
@@ -100,7 +102,7 @@ def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) ->
 
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
     """
-    set_names = [_problem_set_name([*group, _result_of_run(group[0])]) or "" for group in groups]
+    set_names = [_problem_set_name(group) or "" for group in groups]
     # If a column's results are in several folders, those are named after the models.
     folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
     files = ["" if stem(group[0].path) in row_names else stem(group[0].path) for group in groups]

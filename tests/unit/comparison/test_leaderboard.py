@@ -197,3 +197,14 @@ def test_files_of_samples_get_their_names_from_the_results_beside_them(tmp_path:
     board = compare(sorted(tmp_path.glob("*.samples.jsonl")))
     assert isinstance(board, Leaderboard)
     assert (board.models, list(board.benchmarks)) == (("a", "b"), ["x", "y"])
+
+
+def test_files_of_samples_on_two_sets_with_the_same_ids_are_two_benchmarks(tmp_path: Path) -> None:
+    for model, benchmark in ("ax", "ay", "bx", "by"):
+        settings = {"run.model": {"name": model}, "run.problems": {"name": benchmark}, "problems.p0.hash": benchmark}
+        write_result(tmp_path / f"{benchmark}-{model}.json", [(1, 1)], **settings)
+        line = json.loads(judged_line(0)) | {"problem_id": "p0"}
+        (tmp_path / f"{benchmark}-{model}.samples.jsonl").write_text(json.dumps(line))
+    board = compare(sorted(tmp_path.glob("*.samples.jsonl")))
+    assert isinstance(board, Leaderboard)
+    assert (board.models, list(board.benchmarks)) == (("a", "b"), ["x", "y"])
