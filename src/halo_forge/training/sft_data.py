@@ -283,9 +283,12 @@ class _Reader:
                 tokens = with_bos  # many scripts remove the template's BOS, because their trainer adds one
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
+            asked = chatml_messages(prompt)
             if messages := chatml_messages(prompt + completion):
-                whole_in_prompt = [a for a, b in zip(chatml_messages(prompt), messages, strict=False) if a == b]
+                whole_in_prompt = [a for a, b in zip(asked, messages, strict=False) if a == b]
                 turns = continued(whole_in_prompt, messages)
+            elif asked and asked[-1]["role"] == "user":  # it was written without the start of the answer's turn
+                turns = continued(asked, turns[1:])
             return self._conversation({"messages": turns})
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[_raw_fingerprint(prompt)])
 

@@ -844,3 +844,8 @@ def test_a_problem_in_the_system_prompt_is_recognised_as_learned(file: Callable[
 def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
     (tmp_path / "a.csv").write_text("prompt,completion\nü,a\n", encoding="cp1252")
     assert "is read as Windows-1252" in read_data(str(tmp_path / "a.csv"), CHAT, LONG, threading.Event()).notes[0]
+
+
+def test_a_prompt_in_chatml_may_end_with_the_users_turn(file: Callable[..., str]) -> None:
+    name = file({"prompt": chatml(*TURNS[:4]), "completion": "b"})
+    assert shown(read(name)) == [("[s:s][u:q][a:a][u:r]", "b|")]
