@@ -29,8 +29,7 @@ from halo_forge.results.hardware.session import Session, encode_session
 from halo_forge.results.schema import ProblemCount, Result, TryCount
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
-from halo_forge.runs.identity import FORMAT
-from halo_forge.runs.inputs import read_ids
+from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
@@ -317,22 +316,24 @@ class PhaseRunner:
         files.atomic_write(phase_record(output), [encode_line(record)])
 
     def _left_out(self, spec: RunSpec, result: Result, is_repeated: bool) -> list[str]:
-        """The held-out problems that stay without some verdicts. Raises `PhaseFailed` unless their errors are lasting.
+        """The hashes of the held-out problems that lack verdicts. Raises `PhaseFailed` unless their errors are lasting.
 
         An error is lasting if the user has resumed this phase because of it, or an earlier phase of the same problem.
+        Its id does not identify a problem, because the sets of a run may share ids.
         """
         if result.unscored >= result.samples.total:  # two such results may have no problem in common
             advice = "a problem with broken tests has to be left out of a new run, see halo-forge data check"
             raise PhaseFailed(f"{spec.output} is not complete ({advice})")
 
         judged = {name for name, count in (result.problems or {}).items() if _is_fully_judged(count, spec)}
-        names = [name for name in read_ids(spec.only) or () if name not in judged]
+        hashes = stored_hashes(read_identity(RunFiles.of(Path(str(spec.output)))) or {})["hashes"]
+        left_out = [digest for name, digest in hashes.items() if name not in judged]
         records = (record for file in self.paths.root.rglob("*.phase") for record in intact_lines(file, decode_line))
-        known = {name for record in records for name in record.get("problems", ())}
-        if not (is_repeated or known.issuperset(names)):
+        known = {digest for record in records for digest in record.get("problems", ())}
+        if not (is_repeated or known.issuperset(left_out)):
             raise PhaseFailed(f"{spec.output} is not complete (samples that again get no verdict are left out)")
         self.listener(Note("note: these errors have occurred before, so the run continues without those verdicts"))
-        return names
+        return left_out
 
     def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
         try:

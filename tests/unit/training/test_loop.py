@@ -777,6 +777,10 @@ def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, mo
     with pytest.raises(PhaseFailed, match="data check"):
         evaluate("ab", "none.json")
 
+    write_lines("p.jsonl", [*map(problem_row, "ad"), problem_row("b", **UNJUDGEABLE) | {"prompt": "Of another set."}])
+    with pytest.raises(PhaseFailed, match="again get no verdict"):
+        evaluate("abd", "same-ids.json")
+
 
 @pytest.mark.parametrize(("second_problem", "stops"), [("a", False), ("b", True)])
 def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
@@ -790,9 +794,10 @@ def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
         data = {"pass_at_k": {1: 0.0}, "missing": 0, "unscored": 0, "samples": {"total": 2}, "problems": problems}
         data["later_tries"] = {2: {"samples": 1, "passed": 0, "missing": 0, "unscored": 1}}
         monkeypatch.setattr(phases, "execute_in_child", lambda *_: Result.model_validate(data))
+        RunFiles.of(tmp_path / output).run.write_text('{"problems": {"hashes": {"a": "0a", "b": "0b"}}}')
         sampling.sample(Path("m"), "test", tmp_path / "ids", Sampling(1, 0.7), 0, tmp_path / output)
 
-    (tmp_path / "baseline.phase").write_text('{"samples": 2, "unscored": 1, "problems": ["a"]}\n')
+    (tmp_path / "baseline.phase").write_text('{"samples": 2, "unscored": 1, "problems": ["0a"]}\n')
     with pytest.raises(PhaseFailed, match="again get no verdict") if stops else nullcontext():
         evaluate(second_problem, "final.json")
 
