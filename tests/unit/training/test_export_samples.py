@@ -3,6 +3,7 @@
 import resource
 import shutil
 from collections import Counter
+from datetime import date
 from pathlib import Path
 
 import pytest
@@ -195,3 +196,9 @@ def test_a_php_completion_loses_the_closing_tag_that_the_judge_ignored() -> None
 def test_a_name_that_is_too_long_is_refused_before_the_export(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match="File name too long"):
         check_output(tmp_path / "new" / f"{'x' * 300}.jsonl", overwrite=False, inputs=())
+
+
+def test_an_export_takes_dates_as_a_run_does() -> None:
+    days = {"since": date(2025, 1, 31), "until": date(2025, 3, 1)}
+    spec = ExportSpec.model_validate({"sources": ["set.jsonl"], "format": "grpo", "output": "x.jsonl", **days})
+    assert (spec.since, spec.until) == ("2025-01-31", "2025-03-01")

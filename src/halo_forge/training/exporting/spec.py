@@ -13,7 +13,7 @@ from typing import Annotated, Literal, Self
 from pydantic import model_validator
 
 from halo_forge.errors import UserError, option_of
-from halo_forge.runs.fields import PathName, Settings, at_least
+from halo_forge.runs.fields import PathName, Settings, at_least, parsed_by
 
 PARQUET, JSONL = ".parquet", ".jsonl"
 _ONLY_FOR_SETS = ("limit", "shuffle", "since", "until")
@@ -30,8 +30,8 @@ class ExportSettings(Settings, frozen=True):
     seed: int = 0
     limit: int | None = None
     only: PathName | None = None
-    since: str | None = None
-    until: str | None = None
+    since: Annotated[str | None, parsed_by(str)] = None  # Python may give a date
+    until: Annotated[str | None, parsed_by(str)] = None
     shuffle: Annotated[int | None, at_least(0)] = None
     allow_in_process: bool = False
     allow_test_problems: bool = False
