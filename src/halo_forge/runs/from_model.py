@@ -31,7 +31,7 @@ from halo_forge.models.base import (
 )
 from halo_forge.models.defaults import describe_sampling, with_model_sampling
 from halo_forge.models.directories import Checkpoint, resolve
-from halo_forge.models.function import FUNCTION_OWNED_SETTINGS, FunctionEngine, ModelFunction
+from halo_forge.models.function import FUNCTION_OWNED_SETTINGS, FunctionEngine
 from halo_forge.models.messages import as_object
 from halo_forge.models.preview import engine_plan, missing_download, users_files
 from halo_forge.models.prompt_style import prompt_choice, with_name_warning
@@ -123,6 +123,9 @@ class FromModel:
         sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.selection, listener))
         self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
+        if callable(spec.model):  # it does its own sampling, so only a setting that --greedy implies is known
+            unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in spec.chosen_sampling())
+            self._sampling = replace(self._sampling, left_to_server=unknown_settings)
         self._set_problems(chosen)
         self.output = self._result_file()
 
@@ -167,7 +170,7 @@ class FromModel:
         if (template := as_object(stored.get("sampling")).get("fim_template")) is not None:
             sampling.setdefault("fim_template", template)
         settings = {"model": stored.get("model"), "sampling": sampling, **self._prompt_flags(), **judging.identity()}
-        if callable(spec.model) or spec.sampling == "model":
+        if spec.sampling == "model":
             settings["sampling"], spec = stored.get("sampling"), spec.model_copy(update={"max_steps": None})
         if step_limit.raises_limit(stored, spec):  # this refusal comes before that of other differences
             step_limit.check_continuable(RunFiles.of(self.output), stored, settings)
@@ -332,16 +335,10 @@ class FromModel:
         agent = self._solver.agent
         return name if agent is None or agent.program is None else f"{name} in {agent.program}"
 
-    def _open_function(self, function: ModelFunction) -> Engine:
-        # A function does its own sampling, so only a setting that --greedy implies is known.
-        unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in self._spec.chosen_sampling())
-        self._sampling = replace(self._sampling, left_to_server=unknown_settings)
-        return FunctionEngine(function, self._sampling, self._spec.model_name or _FUNCTION.name)
-
     def _open_model(self, dry_run: bool) -> Engine | Sampler:
         spec, source, problems = self._spec, self._model, self._chosen.problems.problems
         if callable(spec.model):
-            return self._open_function(spec.model)
+            return FunctionEngine(spec.model, self._sampling, spec.model_name or _FUNCTION.name)
 
         if spec.model_name:
             source = replace(source, name=spec.model_name)

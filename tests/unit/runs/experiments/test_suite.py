@@ -302,6 +302,18 @@ def test_other_limits_of_a_complete_cell_are_found_before_the_first_runs() -> No
     assert measured(slower, rejudge=True)[0].failures == {}
 
 
+def test_other_prompts_for_a_function_are_found_before_the_first_runs() -> None:
+    function = {"name": "f", "model": lambda messages: RIGHT}
+    measured(suite(function, samples=1))
+    assert plan_suite(suite(function), ignore, threading.Event()).runs[0].judged > 0
+    polite = suite(M, function, samples=1, system_prompt="Be polite.")
+    for call in (run_suite, plan_suite):
+        assert '(sampling.system_prompt: null there, "Be polite." now)' in refusal(
+            call, polite, ignore, threading.Event()
+        )
+    assert not Path("out/p/m.json").exists()
+
+
 def test_the_dry_run_finds_that_a_complete_cell_had_other_packages() -> None:
     measured(suite(BAD, samples=1))
     record = "out/p/bad.run.json"
