@@ -62,6 +62,12 @@ def test_mistakes_are_seen_before_anything_slow(
     assert not Path("out").exists()
 
 
+def test_a_wrong_llama_cpp_is_seen_before_the_model_is_fetched_or_unpacked(tmp_path: Path, slow: list[str]) -> None:
+    with pytest.raises(UserError, match=r"^--llama-cpp .* is not a directory"):
+        run_raft(request(tmp_path / "out", export="gguf", llama_cpp=str(tmp_path / "nothing")))
+    assert slow == []
+
+
 @pytest.mark.slow
 def test_the_end_of_a_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]

@@ -109,6 +109,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     refuse_if_locked(paths.root)
     report_path = _declare_files(spec, source, paths)
     spec, problems = _fit_to_run(spec, problems, learned_by(source), paths, listener)
+    exporter = Exporter.of(spec, source, cancel)
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
     check_engines(plan)
@@ -116,7 +117,6 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         check_resumable(paths, plan, knows_base=True)
     if plan.is_of_earlier_release:  # its baseline had whole completions, and the phases inherit this variable
         os.environ[WHOLE_COMPLETIONS] = "1"
-    exporter = Exporter.of(spec, source, cancel)
 
     setup = Setup(spec, plan, source, paths, problems.parts, problems.others, exporter)
     summary = _run_cycles(setup, problems.sets[-1], started_at, listener, cancel)
