@@ -290,8 +290,8 @@ def _model_names(
         # between other servers would reuse these samples.
         names = [name + _server_suffix(entry) for name, entry in zip(names, entries, strict=True)]
     first, second = (safe_name(name) for name in user_names or names)
-    is_clash = first == second or Path(DECISION_FILE).stem in (first, second)
-    return [f"{first}-a", f"{second}-b"] if is_clash else [first, second]
+    is_reserved = any(f"{name}.json" == DECISION_FILE or name.endswith(".run") for name in (first, second))
+    return [f"{first}-a", f"{second}-b"] if first == second or is_reserved else [first, second]
 
 
 def _server_suffix(entry: _Entry) -> str:

@@ -418,6 +418,11 @@ def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], mo
     assert files_in() == before
 
 
+def test_a_models_result_is_not_named_like_a_runs_record() -> None:
+    decided(BAD, GOOD, model_name=["first.run", "x"], output="out")
+    assert read_json("out/first.run-a.json")["total"] == read_json("out/x-b.json")["total"]
+
+
 def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
     choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
     assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
