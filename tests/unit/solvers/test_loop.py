@@ -16,6 +16,7 @@ from halo_forge.store import GeneratedSample, Times
 from halo_forge.store.lines import decode_generated, encode_generated
 from halo_forge.types import FinishReason, Prices, Sample
 from halo_forge.types.episode import AgentFormat, Call, Episode, Step
+from halo_forge.types.thinking import HARMONY
 from halo_forge.types.usage import Usage
 from support.loops import TASK, TEXT, TOOLS, ending, play, reply
 
@@ -44,6 +45,12 @@ def test_in_text_only_the_one_block_after_the_thinking_is_run(tmp_path: Path) ->
     sample, prompts = play(tmp_path, *replies, config=TEXT)
     assert (sample.text, ending(sample), prompts[0].tools) == ("one", "finished", ())
     assert "found 2" in prompts[2].messages[-1].content
+
+
+def test_thinking_in_a_message_of_its_own_is_stored_without_the_tokens_after_it(tmp_path: Path) -> None:
+    sample, _ = play(tmp_path, reply(f"{HARMONY.start}hm{HARMONY.closing}```bash\ntrue\n```"), config=TEXT)
+    assert sample.episode is not None
+    assert sample.episode.steps[0].reasoning == "hm"
 
 
 @pytest.mark.parametrize(

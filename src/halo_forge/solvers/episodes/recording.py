@@ -46,7 +46,7 @@ def _split_thinking(text: str) -> tuple[str, str]:
     """A reply's thinking, without its tags, and its answer. A command in the thinking is never run."""
     if (marks := thinking.marks_of(text)) is not None:
         thinking_text, _, answer = text.partition(marks.end)
-        return thinking_text.partition(marks.start)[2].strip(), answer.lstrip("\n")
+        return thinking_text.partition(marks.start)[2].removesuffix(marks.between).strip(), answer.lstrip("\n")
     end = _END_OF_THINKING.search(text)  # the opening tag was in the prompt, added by the chat template
     return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))
 
