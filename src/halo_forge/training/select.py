@@ -56,14 +56,14 @@ def reward(verdict: Verdict) -> float:
             return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
-_DIGIT_SEPARATOR = re.compile(r"(?<=[\da-f])'(?=[\da-f]{2})", re.IGNORECASE)  # in 1'000, but not in u8'1'
+_SEPARATED_DIGITS = re.compile(r"\b\d\w*+(?:'[\da-f]++)++", re.IGNORECASE)  # 1'000, but not u8'1'
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
     """The normalised program of an answer; ``None`` if it contains no code.
 
-    PHP's ``#`` comments count as code, and so may a comment after a JavaScript regular expression with a quote.
+    Only Python is parsed. Elsewhere an unusual comment may count as code, such as PHP's ``#`` or a nested one in Rust.
     """
     if sample.form is SampleForm.PATCH:
         return sample.text.strip() or None
@@ -96,7 +96,8 @@ def _syntax_tree(code: str) -> str:
 
 def _without_comments(code: str, language: Language) -> str:
     pattern = LITERAL.get(language, LITERAL[language.info.syntax])
-    code = _DIGIT_SEPARATOR.sub("", code) if language is Language.CPP else code
+    if language in (Language.C, Language.CPP):
+        code = _SEPARATED_DIGITS.sub(lambda number: number[0].replace("'", ""), code)
     parts, end = [], 0
     while opening := pattern.search(code, end):
         parts.append(code[end : opening.start()])

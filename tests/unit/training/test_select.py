@@ -59,6 +59,12 @@ def test_a_body_that_is_a_docstring_alone() -> None:
     assert bare('def f():\n    "says"') == bare("def f():\n    pass") != bare("def f():\n    return")
 
 
+@pytest.mark.parametrize("language", [Language.C, Language.CPP])
+def test_only_the_quotes_in_a_number_are_digit_separators(language: Language) -> None:
+    assert bare("int n = 1'0; // ten", language) == bare("int n = 10;", language)
+    assert bare('puts("we\'ed");', language) != bare('puts("weed");', language)
+
+
 def test_a_comment_inside_a_line_separates_only_words() -> None:
     assert bare("sort(v, /*stable=*/true);", Language.CPP) == bare("sort(v, true);", Language.CPP)
     assert bare("solve(/*verbose=*/false);", Language.CPP) == bare("solve(false);", Language.CPP)
