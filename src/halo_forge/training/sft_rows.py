@@ -108,6 +108,8 @@ class Row:
         else:
             answer = self._answer()
             question = self._question(answer)
+            if question is None and self.names.keys() >= {"problem_id", "finish_reason", "text"}:
+                raise UnreadableRow("a run's sample has no prompt; write training data with halo-forge data export")
             is_asked_in_text = all(line in self._text for line in str(question).splitlines())
             if "text" in self.unread and (question is None or (answer is None and is_asked_in_text)):
                 self._origins["prompt"] = self.names["text"]

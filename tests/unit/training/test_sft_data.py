@@ -492,6 +492,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
             {"messages": [MESSAGE, {"role": "assistant", "content": [{"type": "reasoning", "text": "hm"}]}]},
             "a message has its thinking as a part of 'content'; move it to 'reasoning_content'",
         ),
+        ({"problem_id": "a", "text": "x = 1", "finish_reason": "stop"}, "a run's sample has no prompt"),
         ({"prompt": 1, "completion": "a"}, "the prompt is no text; give --prompt-columns"),
         ({"prompt": "q", "completion": " \n"}, "'completion' is empty"),
         ({"prompt": "q", "completion": "\0"}, "'completion' holds a NUL character"),
