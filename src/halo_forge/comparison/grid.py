@@ -8,11 +8,10 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import suppress
 
 from halo_forge._util.files import stem
-from halo_forge.errors import UserError, quote_path
-from halo_forge.results import load_results
+from halo_forge.errors import quote_path
+from halo_forge.results.find import result_of_run
 from halo_forge.results.schema import Result
 
 Cells = dict[tuple[str, str], Result]
@@ -22,7 +21,7 @@ Cells = dict[tuple[str, str], Result]
 def as_grid(results: Sequence[Result]) -> Cells | None:
     """The results as cells of a table; ``None`` if all are on one benchmark, or no two share a row or column."""
     # A file of samples has only ids, which different sets may share. Its run's result tells the sets apart.
-    groups = _by_benchmark([_result_of_run(result).model_copy(update={"path": result.path}) for result in results])
+    groups = _by_benchmark([result_of_run(result).model_copy(update={"path": result.path}) for result in results])
     if len(groups) < 2:
         return None
     by_path = {result.path: result for result in results}
@@ -87,16 +86,6 @@ def _folder(result: Result) -> str:
     return os.path.basename(os.path.dirname(os.path.abspath(result.path)))
 
 
-def _result_of_run(result: Result) -> Result:
-    """For ``x.samples.jsonl``, whose lines name no model and no set, the result beside it; otherwise `result`."""
-    if result.path.endswith(".samples.jsonl"):
-        name = result.path.removesuffix(".samples.jsonl")
-        files = [file for file in (f"{name}.json", name) if os.path.isfile(file)]  # as --output qwen-0.5b has no .json
-        with suppress(UserError, IndexError):
-            return load_results(files[:1]).results[0]
-    return result
-
-
 def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) -> list[str]:
     """A distinct column name for each group of results: the name of its problem set.
 
@@ -138,6 +127,6 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
-    of_runs = {result.path: quote_path(_result_of_run(result).model or stem(result.path)) for result in results}
+    of_runs = {result.path: quote_path(result_of_run(result).model or stem(result.path)) for result in results}
     candidates = filter(tells_results_apart, [models, *places, disambiguated, of_runs])
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)

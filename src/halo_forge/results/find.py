@@ -152,7 +152,7 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them", extension=".json") as stream:
         if _has_sample_lines(path):
-            loaded.results.append(read_sample_lines(stream, source))
+            loaded.results.append(_with_facts_of_run(read_sample_lines(stream, source)))
             return
         data = parse_object(read_text(stream, source), source)
     if is_comparison(data):
@@ -165,6 +165,24 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
         loaded.notes.append(f"{quote_path(path)} is not a result; skipped")
     else:
         loaded.results.append(read_result(data, source))
+
+
+def result_of_run(result: Result) -> Result:
+    """For ``x.samples.jsonl``, whose lines name no model and no set, the result beside it; otherwise `result`."""
+    if result.path.endswith(".samples.jsonl"):
+        name = result.path.removesuffix(".samples.jsonl")
+        files = [file for file in (f"{name}.json", name) if os.path.isfile(file)]  # as --output qwen-0.5b has no .json
+        with suppress(ResultFileError, IndexError):
+            return load_results(files[:1]).results[0]
+    return result
+
+
+def _with_facts_of_run(counted: Result) -> Result:
+    """The counts from a run's samples with the hashes and groups of its result, which its lines do not have."""
+    known = result_of_run(counted).problems or {}
+    facts = {name: count.model_dump(include={"hash", "group"}) for name, count in known.items()}
+    problems = {name: count.model_copy(update=facts.get(name)) for name, count in (counted.problems or {}).items()}
+    return counted.model_copy(update={"problems": problems})
 
 
 def _has_sample_lines(path: str) -> bool:

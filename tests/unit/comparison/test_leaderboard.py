@@ -199,6 +199,15 @@ def test_files_of_samples_get_their_names_from_the_results_beside_them(tmp_path:
     assert (board.models, list(board.benchmarks)) == (("a", "b"), ["x", "y"])
 
 
+def test_files_of_samples_on_other_problems_with_the_same_ids_are_not_comparable(tmp_path: Path) -> None:
+    for model in "ab":
+        write_result(tmp_path / f"{model}.json", [(1, 1)], **{"problems.p0.hash": model})
+        line = json.loads(judged_line(0)) | {"problem_id": "p0"}
+        (tmp_path / f"{model}.samples.jsonl").write_text(json.dumps(line))
+    with pytest.raises(UserError, match="different problems under the same ids"):
+        compare(sorted(tmp_path.glob("*.samples.jsonl")))
+
+
 def test_files_of_samples_on_two_sets_with_the_same_ids_are_two_benchmarks(tmp_path: Path) -> None:
     for model, benchmark in ("ax", "ay", "bx", "by"):
         settings = {"run.model": {"name": model}, "run.problems": {"name": benchmark}, "problems.p0.hash": benchmark}
