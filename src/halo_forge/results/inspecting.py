@@ -136,7 +136,9 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         playing = {index: follower.steps((name, index)) for name, index in sorted(follower.playing)}
         pending = None if result.unfinished is None else read_pending(files.pending)
     except OSError as error:
-        raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
+        raise ResultFileError(
+            f"{quote_path(str(error.filename or files.result))}: cannot be read: {error.strerror}"
+        ) from None
     known_ids = [*problems, *(with_stored_ids(result).problems or ())]
     # If all of the result's problems are stored, any other samples are those of another command.
     knows_all = result.unfinished is None and len(problems) == result.setting("problems", "count")

@@ -64,7 +64,7 @@ def execute(
     source = source_class(spec, chosen, listener, cancel)
     answered_ids = source.answered() if isinstance(source, FromFile) else None
     with ExitStack() as stack:
-        with _noting_a_stop(listener, lambda: "stopped before the run was started or resumed"):
+        with _noting_a_stop(listener, lambda: "stopped before any new sample"):
             judging = stack.enter_context(open_judging(chosen.problems, spec, listener, cancel, answered=answered_ids))
             if isinstance(source, FromModel):
                 stack.enter_context(source.open())

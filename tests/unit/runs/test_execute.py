@@ -341,7 +341,7 @@ def test_a_stop_before_the_start_is_said_and_leaves_the_stored_run(
     if is_early:
         cancel.set()
     refusal(execute, spec(fresh=True), events, cancel, kind=Cancelled)
-    assert (events.notes, files_in()) == (["stopped before the run was started or resumed"], before)
+    assert (events.notes, files_in()) == (["stopped before any new sample"], before)
 
 
 def test_a_stop_while_a_servers_weights_are_checked_leaves_the_stored_run(monkeypatch: pytest.MonkeyPatch) -> None:
