@@ -202,10 +202,10 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
 def _pass_rate(result: Result) -> Estimate:
     if result.total is None or result.passed is None or result.passed > result.total:
         return Estimate(None, None, None, 0, 0)
-    if result.intervals.groups is not None:  # the file does not say which problems' first samples passed
-        return result.rates["pass_rate"]
     first_samples = [(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed)  # as (judged, passed)
-    return mean_pass_at_k(first_samples, k=1)
+    rate = mean_pass_at_k(first_samples, k=1)
+    # The interval of groups can't be calculated: the file does not say which problems' first samples passed.
+    return rate if result.intervals.groups is None else replace(result.rates["pass_rate"], value=rate.value)
 
 
 def _compile_rate(result: Result, problems: Sequence[ProblemCount], groups: Groups | None) -> Estimate:

@@ -23,7 +23,7 @@ from halo_forge.results.result_file import (
     read_sample_lines,
     starts_like_result,
 )
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import Intervals, Result
 from halo_forge.results.stages import is_decision
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.store import RunFiles
@@ -179,10 +179,10 @@ def result_of_run(result: Result) -> Result:
 
 def _with_facts_of_run(counted: Result) -> Result:
     """The counts from a run's samples with the hashes and groups of its result, which its lines do not have."""
-    known = result_of_run(counted).problems or {}
-    facts = {name: count.model_dump(include={"hash", "group"}) for name, count in known.items()}
+    of_run = result_of_run(counted)
+    facts = {name: count.model_dump(include={"hash", "group"}) for name, count in (of_run.problems or {}).items()}
     problems = {name: count.model_copy(update=facts.get(name)) for name, count in (counted.problems or {}).items()}
-    return counted.model_copy(update={"problems": problems})
+    return counted.model_copy(update={"problems": problems, "intervals": Intervals(groups=of_run.intervals.groups)})
 
 
 def _has_sample_lines(path: str) -> bool:

@@ -208,6 +208,18 @@ def test_files_of_samples_on_other_problems_with_the_same_ids_are_not_comparable
         compare(sorted(tmp_path.glob("*.samples.jsonl")))
 
 
+def test_the_intervals_of_a_file_of_samples_count_the_groups_of_its_result(tmp_path: Path) -> None:
+    groups = {f"problems.p{number}.group": f"g{number // 4}" for number in range(12)}
+    path = write_result(tmp_path / "a.json", [(1, 1)] * 12, intervals={"groups": 3}, **groups)
+    lines = (json.loads(judged_line(0)) | {"problem_id": f"p{number}"} for number in range(12))
+    (tmp_path / "a.samples.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    comparison = compare([path, tmp_path / "a.samples.jsonl"])
+    assert isinstance(comparison, Comparison)
+    of_result, of_samples = comparison.rows
+    assert of_samples.pass_at_k == of_result.pass_at_k
+    assert (of_samples.pass_rate.value, of_samples.pass_rate.bounds) == (1, None)
+
+
 def test_files_of_samples_on_two_sets_with_the_same_ids_are_two_benchmarks(tmp_path: Path) -> None:
     for model, benchmark in ("ax", "ay", "bx", "by"):
         settings = {"run.model": {"name": model}, "run.problems": {"name": benchmark}, "problems.p0.hash": benchmark}
