@@ -18,6 +18,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
+from halo_forge.results.find import is_shell_pattern
 from halo_forge.results.hardware.session import encode_session
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -186,8 +187,8 @@ def merge(
 
 
 def _load(paths: Sequence[str], listener: Listener) -> list[Result]:
-    """Load the results at `paths`. Results in a folder that are not shards, such as a merged one, are skipped."""
-    named = {os.path.realpath(path) for path in paths}
+    """Load the results at `paths`. Those of a folder or pattern that are not shards, such as a merge, are skipped."""
+    named = () if is_shell_pattern(paths) else {os.path.realpath(path) for path in paths}
     loaded = load_results(paths)
     for line in loaded.notes:
         listener(Note(f"note: {line}"))

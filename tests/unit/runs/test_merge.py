@@ -62,6 +62,14 @@ def edit(file: str, *keys: str, to: object) -> None:
     write_lines(file, [content])
 
 
+def test_a_shell_pattern_that_matches_an_earlier_merge_can_be_merged_again() -> None:
+    run_shards()
+    first, events = merged("parts", output="parts/all.json"), Events()
+    again = merged(*map(str, Path("parts").glob("*.json")), output="parts/all.json", events=events)
+    assert passes(again) == passes(first)
+    assert events.notes == ["note: parts/all.json is not a shard of a run; skipped"]
+
+
 def test_the_merged_result_is_that_of_a_single_run() -> None:
     settings = {"tries": 2, "k": "1,2", "metrics": "pass^2", "price_in": 1, "price_out": 2, "shuffle": 1}
     whole, _ = run(output="parts/whole.json", **settings)
