@@ -9,6 +9,7 @@ import os
 import shutil
 
 from halo_forge.models.directories import MODEL_FILE
+from halo_forge.store.files import store_errors
 from halo_forge.training import done_marker
 from halo_forge.training.job import FINAL_MODEL
 from halo_forge.training.plan import CyclePaths
@@ -25,13 +26,16 @@ def drop_merged_weights(paths: CyclePaths) -> None:
     The weights stay if someone has added a file to them, as llama.cpp's converter does, or has merged them anew.
     """
     written = {path for path in done_marker.recorded_sizes(paths.root) if path.is_relative_to(paths.final_model)}
-    was_interrupted = not written and (paths.work / "adapter").is_dir()
+    adapter_copy = paths.work / "adapter"
+    was_interrupted = not written and adapter_copy.is_dir()
     has_other_files = any(path.is_file() and path not in written for path in paths.final_model.rglob("*"))
     if has_merged_weights(paths) and has_other_files and not was_interrupted:
         return
     if has_merged_weights(paths) or not paths.final_model.exists():
         shutil.rmtree(paths.work / "merged", ignore_errors=True)
-        adapter_copy = shutil.copytree(paths.adapter, paths.work / "adapter", dirs_exist_ok=True)
+        copy = store_errors(paths.root)(shutil.copy2)  # `copytree` would hide that the disk is full
+        with store_errors(paths.root):
+            shutil.copytree(paths.adapter, adapter_copy, copy_function=copy, dirs_exist_ok=True)
         done_marker.unlist_folder(paths.root, FINAL_MODEL)  # after the copy, which marks this work as begun
         if paths.final_model.exists():
             paths.final_model.rename(paths.work / "merged")

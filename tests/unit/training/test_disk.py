@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import resource
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import UserError
+from halo_forge.errors import StoreError, UserError
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, model_directory
 from halo_forge.store.files import scratch_folder
 from halo_forge.training import done_marker, resources
@@ -109,6 +110,25 @@ def test_merged_weights_are_dropped_after_two_interruptions(tmp_path: Path, monk
 
     drop_merged_weights(paths)
     assert [file.name for file in paths.final_model.iterdir()] == [ADAPTER_FILE]
+
+
+def test_a_disk_without_room_for_the_adapters_copy_is_reported_and_the_weights_stay(tmp_path: Path) -> None:
+    paths = CyclePaths(tmp_path / "cycle_1")
+    for folder, name in ((paths.adapter, ADAPTER_FILE), (paths.final_model, MODEL_FILE)):
+        folder.mkdir(parents=True)
+        (folder / name).write_text("{}".ljust(2000))
+    done_marker.mark_complete(paths.root, [ADAPTER, FINAL_MODEL])
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
+    try:
+        with pytest.raises(StoreError, match="cycle_1: File too large; make room"):
+            drop_merged_weights(paths)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert (paths.final_model / MODEL_FILE).exists()
+
+    drop_merged_weights(paths)
+    assert (paths.final_model / ADAPTER_FILE).stat().st_size == 2000
 
 
 @pytest.mark.parametrize(
