@@ -7,7 +7,7 @@ import hashlib
 import json
 import os
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -15,11 +15,13 @@ from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf import part_names
 from halo_forge.models.registry import find_model
+from halo_forge.problems import ProblemSet
+from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.from_model import FromModel
-from halo_forge.runs.inputs import ChosenProblems, choose_problems
+from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.precision import least_precise
 from halo_forge.runs.spec import JudgingSettings, RunSpec
@@ -40,11 +42,13 @@ class CheckRequest:
         specs: the runs by title. Each spec has its ``output`` set.
         alpha: the significance level at which two of the models will be compared.
         dry_run: if true, also open the engines and query the servers, but build no environment.
+        kept_result: given a spec and its digest, the stored result for which the caller will skip that run, if any.
     """
 
     specs: Mapping[str, RunSpec]
     alpha: float
     dry_run: bool
+    kept_result: Callable[[RunSpec, str], Result | None] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,23 +94,32 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 with within(title):
                     check_outputs(spec, Path(str(spec.output)), chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
-                    sampling = source.check(judging)
-                    run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
+                    digests[title] = _digest(spec, judging, source.check(judging))
+                    kept = None if request.kept_result is None else request.kept_result(spec, digests[title])
+                    problems = judging.problems if kept is None else _measured(judging.problems, kept)
+                    if kept is not None:
+                        run = _skipped_plan(source, problems, kept.samples.total)
+                    elif request.dry_run:
+                        run = check_and_plan(source, spec, chosen, judging)
+                    else:
+                        run = source.plan(problems)
                 runs[title] = replace(run, title=title)
-                digests[title] = _digest(spec, judging, sampling)
                 judges[title] = judging.identity()
-                by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
+                by_model.append(source.workload(problems).precision(chosen.problems.name, request.alpha))
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
     return CheckedRuns(plan, digests, judges)
 
 
-def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
-    run = source.plan(judging.problems)
-    is_complete = run.judged == run.samples and run.completion_tokens == 0
-    # The server of a complete run may be down. But local files are checked, because they may hold other weights now.
-    if not dry_run or (is_complete and not _file_states(spec)):
-        return run
-    return check_and_plan(source, spec, chosen, judging)
+def _measured(problems: ProblemSet, result: Result) -> ProblemSet:
+    """`problems` without the long-context problems that did not fit the model of `result`."""
+    fitting = (p for p in problems.problems if p.prompt_tokens is None or p.id in (result.problems or {}))
+    return replace(problems, problems=tuple(fitting))
+
+
+def _skipped_plan(source: FromModel, problems: ProblemSet, samples: int) -> RunPlan:
+    """The plan of a run that is skipped. Its server may be down, and its samples may have been deleted."""
+    no_work = source.plan(replace(problems, problems=()))
+    return replace(no_work, problems=len(problems.problems), samples=samples, generated=samples, judged=samples)
 
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:

@@ -13,6 +13,7 @@ import math
 import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
@@ -85,8 +86,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, outdate
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        must_run = suite.fresh or suite.rejudge or spec.retry_refused
-        if not must_run and (stored_result := _complete_result(suite, spec, digest)) is not None:
+        if (stored_result := _kept_result(suite.folder, spec, digest)) is not None:
             listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
             track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
             results[cell] = stored_result
@@ -157,8 +157,9 @@ def _check(
     model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
     titled = {_title(*cell): spec for cell, spec in specs.items()}
+    request = CheckRequest(titled, alpha, dry_run, partial(_kept_result, suite.folder))
     with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
-        return check_in_child(CheckRequest(titled, alpha, dry_run), listener, cancel)
+        return check_in_child(request, listener, cancel)
 
 
 def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:
@@ -222,14 +223,16 @@ def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
 
 
-def _complete_result(suite: Suite, spec: RunSpec, inputs_hash: str) -> Result | None:
-    """The stored result of `spec`, if it was recorded as complete with these inputs; otherwise ``None``."""
+def _kept_result(folder: Path, spec: RunSpec, inputs_hash: str) -> Result | None:
+    """The stored result of a cell that is skipped, because it is complete with these inputs; otherwise ``None``."""
+    if spec.fresh or spec.rejudge or spec.retry_refused:
+        return None
     if spec.results_jsonl and not sample_results_output(spec, Path(str(spec.output))).path.exists():
         return None
     if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
         return None
     with contextlib.suppress(OSError, ResultFileError):
-        if _line_of(spec, inputs_hash) in (suite.folder / _COMPLETE_CELLS_FILE).read_bytes():
+        if _line_of(spec, inputs_hash) in (folder / _COMPLETE_CELLS_FILE).read_bytes():
             result = load_results([str(spec.output)]).results[0]
             files = files_of_result(result)  # without its samples, a run could not be resumed
             return None if files.samples.exists() and lacks_tries(result, files) else result

@@ -245,6 +245,31 @@ def test_servers_name_their_rows_and_are_not_asked_about_complete_cells() -> Non
     assert plan_suite(servers, ignore, threading.Event()).completion_tokens == 0
 
 
+def test_the_dry_run_finds_that_a_complete_cell_had_another_model_under_its_name() -> None:
+    with serving(models=("tiny", "other")) as server:
+        measured(suite({"name": "m", "model": f"{server.url}#tiny"}, samples=1))
+        swapped = suite({"name": "m", "model": f"{server.url}#other"}, samples=1)
+        assert "other settings (model." in refusal(plan_suite, swapped, ignore, threading.Event())
+
+
+def test_a_skipped_cell_has_no_work_for_the_problems_that_did_not_fit(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_problems(monkeypatch, a={"prompt_tokens": 500}, b={"prompt_tokens": 64_000})
+    with serving(pages={"/v1/models": {"data": [{"id": "tiny", "max_model_len": 6000}]}}) as server:
+        long = suite(server.url, samples=1)
+        measured(long)
+    plan = plan_suite(long, ignore, threading.Event())
+    assert (plan.completion_tokens, plan.runs[0].judged, plan.precision[0].problems) == (0, 1, 1)
+    assert measured(long)[1].of(Planned) == []
+
+
+def test_a_skipped_cell_has_no_work_after_its_samples_were_deleted() -> None:
+    measured(suite(BAD))
+    Path("out/p/bad.samples.jsonl").unlink()
+    (planned,) = plan_suite(suite(BAD), ignore, threading.Event()).runs
+    assert (planned.problems, planned.samples, planned.judged, planned.completion_tokens) == (2, 4, 4, 0)
+    assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p: complete"]
+
+
 def test_a_complete_cell_is_logged_to_a_tracker_without_its_server(monkeypatch: pytest.MonkeyPatch) -> None:
     reasons = [None, "no route", None]  # why each record is not logged
     monkeypatch.setattr(fields, "find_spec", lambda name: SimpleNamespace(origin=name))
