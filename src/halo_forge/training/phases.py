@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import cast
 
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import ChildHung, JudgedDifferently, ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
@@ -327,7 +328,7 @@ class PhaseRunner:
 
         judged = {name for name, count in (result.problems or {}).items() if _is_fully_judged(count, spec)}
         hashes = stored_hashes(read_identity(RunFiles.of(Path(str(spec.output)))) or {})["hashes"]
-        left_out = [digest for name, digest in hashes.items() if name not in judged]
+        left_out = [digest for name, digest in hashes.items() if without_home(name) not in judged]
         records = (record for file in self.paths.root.rglob("*.phase") for record in intact_lines(file, decode_line))
         known = {digest for record in records for digest in record.get("problems", ())}
         if not (is_repeated or known.issuperset(left_out)):

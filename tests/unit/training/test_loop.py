@@ -810,15 +810,17 @@ def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, mo
 def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, second_problem: str, stops: bool
 ) -> None:
-    (tmp_path / "ids").write_text("a\nb\n")
+    monkeypatch.setenv("HOME", "/home/ada")  # a result has ~ in its ids, and the run's record has the whole ids
+    (tmp_path / "ids").write_text("/home/ada/a\n/home/ada/b\n")
     sampling = runner(replace(PLAN, settings=RunSettings(tries=2)), tmp_path)
 
     def evaluate(unjudged: str, output: str) -> None:
-        problems = {name: {"n": 1, "c": 0, "tries": {2: {"n": int(name != unjudged), "c": 0}}} for name in "ab"}
+        problems = {f"~/{x}": {"n": 1, "c": 0, "tries": {2: {"n": int(x != unjudged), "c": 0}}} for x in "ab"}
         data = {"pass_at_k": {1: 0.0}, "missing": 0, "unscored": 0, "samples": {"total": 2}, "problems": problems}
         data["later_tries"] = {2: {"samples": 1, "passed": 0, "missing": 0, "unscored": 1}}
         monkeypatch.setattr(phases, "execute_in_child", lambda *_: Result.model_validate(data))
-        RunFiles.of(tmp_path / output).run.write_text('{"problems": {"hashes": {"a": "0a", "b": "0b"}}}')
+        hashes = {"/home/ada/a": "0a", "/home/ada/b": "0b"}
+        RunFiles.of(tmp_path / output).run.write_text(json.dumps({"problems": {"hashes": hashes}}))
         sampling.sample(Path("m"), "test", tmp_path / "ids", Sampling(1, 0.7), 0, tmp_path / output)
 
     (tmp_path / "baseline.phase").write_text('{"samples": 2, "unscored": 1, "problems": ["0a"]}\n')
