@@ -48,6 +48,7 @@ from halo_forge.runs.precision import half_width, least_precise, smallest_differ
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.store.files import is_regular_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
 from halo_forge.types import Problem
@@ -184,7 +185,7 @@ def _prepare(
     names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
     folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
-    problems = _judgeable(problem_set)
+    problems = _usable_problems(problem_set)
     outputs = [folder / f"{name}.json" for name in names]
     revision = _prompt_revision(entries, outputs, spec, listener)
     sides: list[Contender] = []
@@ -352,10 +353,12 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
 
 def check_size(problem_set: ProblemSet, settings: DecideSettings) -> None:
     """Raise `TooFewProblems` if `decide` would. It needs no model, so it can run before one is made."""
-    _checked_looks(_judgeable(problem_set), (), settings, ignore)
+    _checked_looks(_usable_problems(problem_set), (), settings, ignore)
 
 
-def _judgeable(problem_set: ProblemSet) -> list[Problem]:
+def _usable_problems(problem_set: ProblemSet) -> list[Problem]:
+    if os.path.exists(source := problem_set.source) and not (os.path.isdir(source) or is_regular_file(Path(source))):
+        raise UserError(f"each look reads the problems again, so {quote_path(source)} will not do; give a regular file")
     if problems := [problem for problem in problem_set.problems if problem.fault is None]:
         return problems
     raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")

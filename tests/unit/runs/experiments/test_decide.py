@@ -792,6 +792,15 @@ def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -
         check_size(replace(whole, problems=(*whole.problems[:3], *broken)), options())
 
 
+def test_problems_from_a_pipe_are_refused_because_each_look_reads_them_again() -> None:
+    reader, writer = os.pipe()
+    with open(reader, "rb"):
+        with open(writer, "wb") as pipe:
+            pipe.write(Path("p.jsonl").read_bytes())
+        with pytest.raises(UserError, match="give a regular file"):
+            plan_decision([BAD, GOOD], f"/dev/fd/{reader}", options(), Events(), threading.Event())
+
+
 def test_a_stored_baseline_is_not_blamed_if_no_problem_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
     run(model=BAD, samples=1)
     change_problems(monkeypatch, **{name: {"fault": "broken"} for name in IDS})
