@@ -286,13 +286,17 @@ def test_a_cycles_deleted_samples_are_drawn_again_if_a_later_training_needs_them
     assert len(specs) == runs
 
 
-def test_a_cycle_that_has_lost_the_copy_of_its_adapter_gets_another(tmp_path: Path) -> None:
-    first = RunPaths(tmp_path).cycle(1)
-    first.adapter.mkdir(parents=True)
-    (first.adapter / "adapter_config.json").write_text("{}")
-    (first.root / NAME).write_text('{"files": {}}')  # after --keep-merged chosen, it does not list final_model
-    cycles(PLAN, tmp_path).keep_merged({1}, up_to=1)
-    assert [file.name for file in first.final_model.iterdir()] == ["adapter_config.json"]
+@pytest.mark.parametrize("is_sham", [False, True])
+def test_a_model_that_has_lost_the_copy_of_its_adapter_gets_another_before_its_tests(
+    tmp_path: Path, is_sham: bool
+) -> None:
+    ours = cycles(PLAN, tmp_path)
+    model, train = (ours.paths.sham, ours.run_sham) if is_sham else (ours.paths.cycle(1), ours.train)
+    model.adapter.mkdir(parents=True)
+    (model.adapter / "adapter_config.json").write_text("{}")
+    (model.root / NAME).write_text('{"files": {}}')  # after --keep-merged chosen, it does not list final_model
+    train(1)
+    assert [file.name for file in model.final_model.iterdir()] == ["adapter_config.json"]
 
 
 def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path) -> None:

@@ -82,6 +82,8 @@ class Cycles:
         cycle_paths = self.paths.cycle(number)
         if done_marker.is_complete(cycle_paths.root):
             done_marker.verify(cycle_paths.root)
+            if not cycle_paths.final_model.exists():  # a lost copy of the adapter, which a test may need
+                drop_merged_weights(cycle_paths)
             return
 
         self.trainer.listener(Phase(f"cycle {number} of {self.plan.cycles}: training"))
@@ -128,8 +130,7 @@ class Cycles:
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
         """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
         for number in range(1, up_to + 1):
-            is_unwanted = self.merged is KeepMerged.CHOSEN and number not in needed
-            if is_unwanted or not self.paths.cycle(number).final_model.exists():  # a lost copy of the adapter
+            if self.merged is KeepMerged.CHOSEN and number not in needed:
                 drop_merged_weights(self.paths.cycle(number))
 
     def draw(self, number: int) -> None:
@@ -170,6 +171,8 @@ class Cycles:
         """
         cycle_paths = self.paths.sham
         if done_marker.is_complete(cycle_paths.root):
+            if not cycle_paths.final_model.exists():  # a lost copy of the adapter, which a test may need
+                drop_merged_weights(cycle_paths)
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
         self.trainer.listener(Phase("sham: training on samples that were kept at random"))
