@@ -696,6 +696,16 @@ def test_a_module_that_the_answer_had_to_write_is_no_missing_package(editable: s
     assert any("--python" in caveat.advice for caveat in found.caveats) is is_missing
 
 
+@pytest.mark.parametrize(("module", "is_missing"), [("shop", False), ("numpy", True)])
+def test_the_reference_shows_which_modules_of_a_pattern_the_answer_had_to_write(module: str, is_missing: bool) -> None:
+    project = Project(Tree(), ("*.py",), "true", reference={"shop.py": "import numpy"})
+    problem, detail = (
+        replace(PROBLEMS[0], cases=(), project=project),
+        f"ModuleNotFoundError: No module named '{module}'",
+    )
+    assert bool(result([judged(problem, 0, Outcome.RUNTIME_ERROR, detail)], [problem]).missing_modules) is is_missing
+
+
 def test_an_edit_of_a_projects_file_in_a_second_language_is_no_other_language() -> None:
     problem = replace(PROBLEMS[0], cases=(), project=Project(Tree(), ("a.cpp", "b.js"), "true"))
     found = result([judged(problem, 0, Outcome.COMPILE_ERROR, text="b.js\n```javascript\nx = (\n```")], [problem])
