@@ -267,8 +267,9 @@ def _sync_entry(path: Path) -> None:
 
 
 def is_regular_file(path: Path) -> bool:
-    """False for /dev/stdout, even while it is redirected to a file, because `atomic_write` would replace the link."""
-    return path.is_file() and not (path.is_symlink() and os.readlink(path).startswith("/proc/"))
+    """False for /dev/stdout and other links to a descriptor, even of a file: `atomic_write` can't write through it."""
+    is_file = path.is_file() and not path.parent.resolve().is_relative_to("/proc")
+    return is_file and (not path.is_symlink() or is_regular_file(path.parent / path.readlink()))
 
 
 def has_content(path: Path) -> bool:

@@ -106,3 +106,16 @@ def test_opening_a_run_removes_the_temporary_files_that_a_kill_has_left_of_it(mo
     assert leave_temporary("x.samples.jsonl") > of_another_run
     RunStore.open(Path("x.json"), {}).close()
     assert hidden() == of_another_run
+
+
+def test_no_name_of_a_redirected_stream_is_an_output(tmp_path: Path) -> None:
+    with (tmp_path / "redirected").open("w") as stream:
+        descriptor, link, second_link = Path(f"/dev/fd/{stream.fileno()}"), tmp_path / "a", tmp_path / "b"
+        link.symlink_to(descriptor)
+        second_link.symlink_to(link.name)
+        for path in (descriptor, link, second_link):
+            with pytest.raises(StoreError, match="is not a regular file"):
+                declare(reads=(), writes=[Output(path, lines_with("text"))])
+
+    (ordinary_link := tmp_path / "c").symlink_to("redirected")
+    declare(reads=(), writes=[Output(ordinary_link, lines_with("text"))])
