@@ -58,6 +58,7 @@ class SampledModel:
     listener: Listener
     cancel: threading.Event
     earlier: Sequence[RunFiles]
+    problems: Sequence[Problem]  # those of all stages
     _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
     _is_copy: bool = field(default=False, init=False)
 
@@ -80,7 +81,10 @@ class SampledModel:
             original = quote_path(str(earlier.result))
             try:
                 _copy_run(earlier, own)
-                result = self._resume_with_current_verdicts(settings)
+                # Later stages count too, because a resumed decision no longer knows that its run is a copy.
+                stored = stored_hashes(read_identity(own) or {})["hashes"]
+                has_other_tests = any(stored.get(problem.id, problem.hash) != problem.hash for problem in self.problems)
+                result = self._resume_with_current_verdicts(settings | ({"rejudge": True} if has_other_tests else {}))
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise

@@ -208,8 +208,8 @@ def _prepare(
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
                 changes["max_tokens"] = _gap_limit(entry, problem_set.problems, outputs)
             run = RunSpec(**entry.given() | changes)
-            earlier = earlier_runs(name, run, problem_set)
-            sides.append(SampledModel(name, run, without_events(listener, Planned, Finished), cancel, earlier))
+            earlier, on_event = earlier_runs(name, run, problem_set), without_events(listener, Planned, Finished)
+            sides.append(SampledModel(name, run, on_event, cancel, earlier, problem_set.problems))
     if lost := len(problem_set.problems) - len(problems):
         listener(Note(f"note: {pluralise(lost, 'problem')} left out, which cannot be judged or which the result lacks"))
 

@@ -859,3 +859,17 @@ def test_the_baseline_is_not_sampled_if_the_server_of_the_candidate_is_down() ->
         address = server.url
     refusal(decided, BAD, address, kind=HaloForgeError)
     assert not Path("results").exists()
+
+
+def test_a_decision_can_be_repeated_if_it_copied_verdicts_of_changed_tests_that_no_look_reached(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    last = max(IDS, key=lambda name: hashlib.sha256(f"0\0{name}".encode()).digest())
+    run(model=BAD, samples=1, output=None)
+    change = {"cases": [{"expected_output": "other"}]}
+    write_lines("p.jsonl", (problem(name, **change if name == last else {}) for name in IDS))
+    looks = (Look(7, 1, 0.025), Look(8, 1, 0.025))
+    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
+    first, events = decided(BAD, GOOD)
+    assert "note: the samples of results/bad-p.json are used" in events.notes
+    assert first.baseline.total == decided(BAD, GOOD)[0].baseline.total == 7
