@@ -162,8 +162,8 @@ def _copy_run(run: RunFiles, copy: RunFiles) -> None:
             if source.is_file() and source != run.trackers:  # to a tracker, the copy is another run
                 shutil.copyfile(source, target)
                 os.utime(target, (source.stat().st_atime, source.stat().st_mtime))
-        if run.tries.is_dir():
-            shutil.copytree(run.tries, copy.tries, copy_function=shutil.copyfile)
+        for later_try in run.of_all_tries():  # not with `copytree`, which would copy a folder's write protection
+            _copy_run(later_try, RunFiles.of(copy.tries / later_try.result.name))
 
 
 @dataclass(frozen=True, slots=True)

@@ -873,3 +873,10 @@ def test_a_decision_can_be_repeated_if_it_copied_verdicts_of_changed_tests_that_
     first, events = decided(BAD, GOOD)
     assert "note: the samples of results/bad-p.json are used" in events.notes
     assert first.baseline.total == decided(BAD, GOOD)[0].baseline.total == 7
+
+
+def test_the_copy_of_a_write_protected_run_can_get_more_tries() -> None:
+    run(model=BAD, samples=1, tries=2, output=None)
+    Path("results/bad-p.tries").chmod(0o555)
+    decided(BAD, SAME, tries=2, output="out")
+    assert Path("out/bad.tries").stat().st_mode == Path("out/same.tries").stat().st_mode
