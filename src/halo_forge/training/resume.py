@@ -22,7 +22,7 @@ from halo_forge.store.lines import decode_line, encode_document, encode_line, in
 from halo_forge.store.ownership import Output, set_aside, set_aside_from
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
-from halo_forge.training.outputs import phase_outputs
+from halo_forge.training.outputs import phase_outputs, training_outputs
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
 from halo_forge.types import JSONObject
@@ -144,6 +144,8 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
     for cycle in untrained:
         _set_aside_phase(cycle.dev)
+        if any(output.path == cycle.gguf for output in training_outputs(cycle, exports=False)):  # our export of it
+            set_aside(cycle.gguf)
         set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
 
     for cycle in with_outdated_samples(map(paths.cycle, range(1, cycles + 1))):

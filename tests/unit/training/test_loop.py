@@ -14,8 +14,10 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from gguf import GGUFWriter
 
 from halo_forge.errors import PhaseFailed, StoreError, TrainingError
+from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.identity import FORMAT
@@ -441,6 +443,21 @@ def test_a_deleted_model_loses_its_scores(tmp_path: Path, deleted: str, outdated
     assert official_folder(place.final).exists() == place.final.exists()
     assert not (place.sham.root / NAME).exists()  # it has to match the cycle that is chosen now
     assert {name for name in names if not (place.root / f"{name}.json").exists()} == outdated
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_a_deleted_model_loses_its_export(tmp_path: Path, is_ours: bool) -> None:
+    place = begun(tmp_path, done=4)
+    cycle = place.cycle(2)
+    write_lines(cycle.examples, [{"prompt": [1], "answer": [2], "problem_id": "a", "cycle": 2}])
+    writer = GGUFWriter(cycle.gguf, "llama")
+    writer.add_name(short_name(cycle.final_model) if is_ours else "mine")
+    writer.write_header_to_file()
+    writer.write_kv_data_to_file()
+    writer.close()
+    (cycle.root / NAME).unlink()
+    claim(place, PLAN)
+    assert cycle.gguf.exists() != is_ours
 
 
 @pytest.mark.parametrize(("done", "is_sampled", "is_kept"), [(0, False, False), (0, True, True), (1, False, True)])
