@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import pickle
+import re
 import sqlite3
 import threading
 from collections import Counter
@@ -206,6 +207,8 @@ def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_f
         return "a patch without the conversation that led to it"
     if sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE, FinishReason.UNKNOWN):
         return Dropped.CUT_OFF
+    if re.search("[\ud800-\udfff]", sample.text):  # dropped now, so that it displaces no duplicate
+        return "not valid Unicode"
     if export_format == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
     answer = without_special_tokens(split_thinking(reclassify_completion(problem, sample))[1], problem.language)
