@@ -187,7 +187,7 @@ def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
         any_language=facts.any_language,
         prompt_is_code=facts.prompt_starts_program or facts.has_suffix,
         suffix="" if facts.has_suffix else None,
-        project=Project(Tree(), editable=(), test="") if facts.is_tree else None,
+        project=Project(Tree(), editable=facts.own_files, test="") if facts.is_tree else None,
         prompt_tokens=0 if facts.is_long_context else None,
         limits=facts.limits,
         sampling=SamplingOverrides(max_tokens=facts.max_tokens),

@@ -38,6 +38,7 @@ from halo_forge.types import (
     SampleForm,
 )
 from halo_forge.types.episode import Call, EpisodeProgress, Step
+from halo_forge.types.project import Project, Tree
 from support.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
 
 PROBLEMS = {name: Problem(name, "Do it.", Language.PYTHON, tests="assert f()") for name in "pqrs"}
@@ -330,6 +331,17 @@ def test_an_answer_to_a_project_is_cut_off_in_its_second_edit(store: RunStore) -
     answer = replace(sample(0, text=text), form=SampleForm.SOLUTION, finish_reason=FinishReason.LENGTH)
     judge(store, answer, Outcome.WRONG_ANSWER)
     assert [one.kind for one in read_unfinished(store.files).caveats[1:]] == ["cut_off"]
+
+
+@pytest.mark.parametrize(("editable", "missing"), [("other.py", {"shop": 1}), ("shop.py", {})])
+def test_a_module_that_an_answer_had_to_write_is_no_missing_package(
+    store: RunStore, editable: str, missing: dict[str, int]
+) -> None:
+    problem = Problem("p", "?", Language.PYTHON, project=Project(Tree(), editable=(editable,), test="pytest"))
+    store.write_pending(replace(PENDING, problems=(ProblemFacts.of(problem),)))
+    error = replace(verdict(sample(0), Outcome.RUNTIME_ERROR), detail="ModuleNotFoundError: No module named 'shop'")
+    store.add_judged(sample(0), error, TIMES)
+    assert read_unfinished(store.files).missing_modules == missing
 
 
 @pytest.mark.parametrize(("tokens", "missing"), [(None, {"config": 1}), (4000, {})])
