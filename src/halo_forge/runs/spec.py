@@ -339,14 +339,17 @@ class RunSpec(RunSettings, frozen=True):
         if self.model is None:
             raise UserError("--model is missing")
         count = self.samples_each
+        has_protocols_temperature = self.temperature is None and self.sampling != "model"
+        is_greedy_protocol = has_protocols_temperature and self.harness is not None and self.harness.temperature == 0
         required_samples = [(f"pass@{k}", k, "--k") for k in self.k or ()]
         required_samples += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
         for name, k, option in required_samples:
             if k > count:
-                advice = "raise it without --greedy, or lower" if self.greedy else "raise it or lower"
+                condition = " without --greedy," if self.greedy else ""
+                condition += " with a --temperature," if is_greedy_protocol else ""
+                advice = f"raise it{condition} or lower"
                 raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; {advice} {option}")
-        has_protocols_temperature = self.protocol and self.temperature is None and self.sampling != "model"
-        if has_protocols_temperature and count > 1 and self.sampling_settings().temperature == 0:
+        if is_greedy_protocol and count > 1:
             raise UserError(
                 f"--protocol {self.protocol} is greedy, so all samples of a problem are the same; leave --samples "
                 "out, or add --temperature"

@@ -141,6 +141,10 @@ def test_a_range_includes_its_ends() -> None:
             {"agent": True, "greedy": True, "k": 2},  # an agent has one sample without --greedy too
             "pass@2 needs 2 samples a problem and --samples is 1; raise it without --greedy, or lower --k",
         ),
+        (
+            {"protocol": "evalplus", "k": 5},  # more samples alone would be refused too
+            "pass@5 needs 5 samples a problem and --samples is 1; raise it with a --temperature, or lower --k",
+        ),
         ({"greedy": True, "samples": 2}, "--greedy gives every problem the same single sample"),
         ({"thinking": True, "reasoning_effort": "none"}, "--thinking on contradicts --reasoning-effort none; leave"),
         ({"thinking": False, "reasoning_effort": "low"}, "--thinking off contradicts --reasoning-effort low; leave"),
