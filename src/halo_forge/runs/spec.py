@@ -244,7 +244,8 @@ class RunSettings(ScoreSettings, frozen=True):
     def _check_tries(self) -> Self:
         name = None if self.tries == 1 else self._first_given(("tries", "feedback"))
         harness = self.harness
-        protocol_has_no_chat = harness and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION)
+        completes = harness and harness.prompt_style is PromptStyle.COMPLETION and self.prompt_style != PromptStyle.CHAT
+        protocol_has_no_chat = harness and (harness.answer_start or completes)
         if name and (protocol_has_no_chat or self.prompt_style is PromptStyle.COMPLETION):
             option = f"--protocol {self.protocol}" if protocol_has_no_chat else "--prompt-style completion"
             conflict = "prefills the answer" if harness and harness.answer_start else "uses completion prompts"

@@ -75,3 +75,8 @@ def test_a_mistake_is_one_line_that_names_the_option(settings: dict[str, Any], c
     with pytest.raises(UserError) as caught:
         spec(**settings)
     assert str(caught.value).startswith(complaint)
+
+
+def test_a_protocol_of_completions_takes_tries_if_the_user_chooses_a_chat() -> None:
+    sampling = RunSpec(model="m", prompts="p", protocol="bigcode", prompt_style="chat", tries=2).sampling_settings()
+    assert (sampling.prompt_style, sampling.tries) == ("chat", 2)
