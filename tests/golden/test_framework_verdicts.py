@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from halo_forge.types import Language, Problem
-from halo_forge.verifiers.frameworks.registry import frameworks_of
+from halo_forge.verifiers.compiled import frameworks_of
 from support.judging import Judges, JudgingCase, read_answer
 
 

@@ -38,8 +38,8 @@ from halo_forge.types import (
 from halo_forge.verifiers import broken_tests, safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_failure, shorten
 from halo_forge.verifiers.caches import HeaderCache, cached_files
+from halo_forge.verifiers.frameworks import cpp, java, javascript
 from halo_forge.verifiers.frameworks.base import TestFramework, with_report
-from halo_forge.verifiers.frameworks.registry import frameworks_of
 from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
@@ -47,6 +47,12 @@ from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, PrecompileSpec, Toolchain, c_library
 
+FRAMEWORKS = {
+    Language.CPP: cpp.FRAMEWORKS,
+    Language.JAVA: java.FRAMEWORKS,
+    Language.JAVASCRIPT: javascript.FRAMEWORKS,
+    Language.TYPESCRIPT: javascript.FRAMEWORKS,
+}
 _ARCHIVE = "made.tar"
 # Shell scripts that run the compiler, and copy what it made to the result descriptor: RESULT_FD PRODUCT COMPILER...
 _RUN_COMPILER = 'result=$1 made=$2; shift 2; test -x "$1" || exit 127; "$@" || exit'
@@ -374,6 +380,11 @@ class CompiledVerifier:
         show_once(f"the command of {spec.compiler}", lambda: shlex.join(compiler.argv))
         argv = ("/bin/sh", "-c", script, "compile", RESULT_FD, spec.product, *compiler.argv)
         return replace(compiler, argv=argv, files=files, wants_result=True)
+
+
+def frameworks_of(problem: Problem) -> list[TestFramework]:
+    """The frameworks that can run a problem's `TestStyle.PROGRAM` tests, the best one first. Plain tests have none."""
+    return [framework for framework in FRAMEWORKS.get(problem.language, ()) if framework.recognises(str(problem.tests))]
 
 
 def run_limits(context: JudgeContext, spec: CompiledLanguage, problem: Problem, source: str) -> ResourceLimits:
