@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from signal import Signals
 from typing import Protocol
 
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
@@ -19,17 +20,7 @@ SIGXCPU = 24
 _MAX_DETAIL_CHARS = 4000
 _COMPILE_FILE_MB, _COMPILE_TMP_MB = 256, 512
 _COMPILE_PROCESSES = 512  # compilers written in Go start a thread for each file that is slow to read
-_SIGNAL_NAMES = {
-    4: "SIGILL",
-    6: "SIGABRT",
-    7: "SIGBUS",
-    8: "SIGFPE",
-    9: "SIGKILL",
-    11: "SIGSEGV",
-    24: "SIGXCPU",
-    25: "SIGXFSZ",
-    31: "SIGSYS",
-}
+_SIGNAL_NAMES = {member.value: member.name for member in Signals}
 # What runtimes print when memory runs out
 _OUT_OF_MEMORY_MESSAGES = (
     b"bad_alloc",
