@@ -94,17 +94,21 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
     return finished
 
 
+def _run_folder(suite: Suite) -> Path:
+    return Path([*suite.models.values()][-1]["model"]).parent
+
+
 def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
     """The results in `folder` of this run's checkpoints that are skipped, or deleted (``save_total_limit``)."""
-    run = Path([*suite.models.values()][-1]["model"]).parent
-    results = []
+    run, results = _run_folder(suite), []
     for file in folder.glob("checkpoint-*.json"):
         if step_of(Path(file.stem)) is None or file.stem in suite.models:
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
-            if source.parent.resolve() == run.resolve():
+            parts = source.parent.parts  # a relative path may have started in another working directory
+            if source.parent.resolve() == run.resolve() or run.resolve().parts[-len(parts) :] == parts:
                 results.append(result)
     return results
 
@@ -114,7 +118,7 @@ def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: List
     kept = []
     for result in _stored_without_checkpoint(suite, Path(latest.path).parent):
         is_usable = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
-        is_deleted = not os.path.exists(os.path.expanduser(result.setting("model", "source")))
+        is_deleted = not (_run_folder(suite) / Path(result.path).stem).exists()
         if is_deleted and is_usable and not obstacles([latest, result]):
             kept.append(result)
     if kept:

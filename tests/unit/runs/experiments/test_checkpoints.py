@@ -161,6 +161,17 @@ def test_the_order_of_steps_holds_if_the_base_is_a_checkpoint_too() -> None:
     assert _by_step([base, kept, deleted]) == [base, deleted, kept]
 
 
+def test_a_deleted_checkpoint_is_found_from_another_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    checkpoint(20), stored("checkpoint-10", "out/checkpoint-10"), stored("checkpoint-5", "other/checkpoint-5")
+    latest = stored("checkpoint-20", "out/checkpoint-20")
+    monkeypatch.chdir("results")
+    suite = as_suite(tmp_path / "out", None, {"prompts": "demo"}, print)
+    kept = _of_deleted_checkpoints(suite, latest.model_copy(update={"path": "checkpoint-20.json"}), 1, print)
+    assert [result.name for result in kept] == ["checkpoint-10"]
+
+
 def test_a_checkpoint_that_is_deleted_during_the_measurement_is_not_added_twice() -> None:
     first, _ = checkpoint(10), checkpoint(20)
     suite = as_suite(Path("out"), None, {"prompts": "demo"}, print)
