@@ -40,6 +40,8 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
 
 def picklable(spec: RunSpec) -> RunSpec:
     """`spec` with the placeholder `str` for a model that is a function, because not every function can be pickled."""
+    if pipe := next((path for path in spec.inputs if path.startswith("/dev/fd/")), None):
+        raise UserError(f"{pipe} can't be read by the process that performs the run; give a regular file")
     return spec.model_copy(update={"model": str}) if callable(spec.model) else spec
 
 

@@ -7,6 +7,7 @@ import threading
 
 import pytest
 
+from halo_forge.errors import UserError
 from halo_forge.runs.child import _killed_error, call_in_child, execute_in_child
 from halo_forge.types.events import Event, Finished, Progress
 from support.running import NO_CODE, RIGHT, Events, passes, spec
@@ -19,6 +20,11 @@ def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() ->
     run_spec = spec(model=lambda messages: RIGHT if "ok, a." in messages[0]["content"] else NO_CODE, samples=1)
     result = execute_in_child(run_spec, events, threading.Event())
     assert (passes(result), events.of(Finished)) == ({"a": (1, 1), "b": (1, 0)}, [Finished(result)])
+
+
+def test_a_pipe_that_the_child_cannot_read_is_not_called_missing() -> None:
+    with pytest.raises(UserError, match="/dev/fd/63 can't be read by the process"):
+        execute_in_child(spec(prompts="/dev/fd/63"), Events(), threading.Event())
 
 
 def test_the_advice_for_a_killed_process_fits_every_task() -> None:
