@@ -48,7 +48,7 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
 def _code_in(problem: Problem, text: str) -> str:
     """The code of a text that has it in a code block; otherwise the text itself."""
-    if "```" not in text:
+    if "```" not in text and not text.lstrip().startswith("~~~"):  # elsewhere, tildes may underline a title
         return text
     code = extract_program(problem, Sample(problem.id, 0, text, SampleForm.SOLUTION, FinishReason.STOP))
     return code if isinstance(code, str) and code.split() != text.split() else text

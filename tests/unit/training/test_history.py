@@ -177,6 +177,7 @@ def test_the_folder_of_its_cycle_says_what_a_model_of_version_1_1_has_learned() 
         ("print('```')", True),
         ('def f():\r\n    """Use:\r\n\r\n    ```\r\n    f()\r\n    ```\r\n    """\r\n    return 1', True),
         ("Here:\n```python\nprint('```')\n```", False),
+        ("~~~python\nprint(1)\n~~~", False),
         ("Here: ```python\nprint(1)```", False),
     ],
 )
