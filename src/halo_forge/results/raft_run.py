@@ -153,13 +153,14 @@ Difference = PairedDifference  # alias for the name in earlier releases
 
 @dataclass(frozen=True, slots=True)
 class FurtherFigures:
-    """The greedy test, or one of ``--also-test``. The last three fields are like those of `RaftRun`."""
+    """The greedy test, or one of ``--also-test``. `tests`, `differences` and `apart` are as in `RaftRun`."""
 
     prompts: str
     temperature: float
     tests: Mapping[str, SampleFigures]
     differences: Mapping[str, tuple[PairedDifference, ...]]
     apart: Mapping[str, tuple[str, ...]]
+    has_own_temperatures: bool = False  # some problems do not use `temperature`
 
     @property
     def gain(self) -> PairedDifference:
@@ -219,7 +220,8 @@ class RaftRun:
         if self.greedy is not None and self.plan["tested"]["temperature"] != 0:
             tests["greedy pass@1"] = self.greedy
         for test in self.also:
-            tests[f"{'greedy ' if test.temperature == 0 else ''}pass@1 on {test.prompts}"] = test
+            is_greedy = test.temperature == 0 and not test.has_own_temperatures
+            tests[f"{'greedy ' if is_greedy else ''}pass@1 on {test.prompts}"] = test
         return tests
 
     @property

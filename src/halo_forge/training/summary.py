@@ -302,6 +302,7 @@ def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
 def _further_metrics(test: FurtherTest) -> JSONObject:
     """The folder of a further test has the same result files as the run's own."""
     metrics = _test_metrics(RunPaths(test.folder))
+    metrics |= {"has_own_temperatures": True} if test.problems.has_own_temperatures else {}
     return {"prompts": test.problems.prompts, "temperature": test.sampling.temperature, **metrics}
 
 

@@ -84,6 +84,12 @@ def test_a_further_test_says_why_it_was_not_measured_alike() -> None:
             assert f"final against baseline, {title}: not measured alike (engine: vllm" in words
 
 
+def test_a_set_with_its_own_temperatures_is_not_called_greedy() -> None:
+    data = summary()
+    data["also"] = [data["test"] | {"prompts": "other", "temperature": 0, "has_own_temperatures": True}]
+    assert list(read_run(data).further) == ["pass@1 on other"]
+
+
 def test_the_chosen_cycles_samples_are_shown() -> None:
     data = summary() | {"chosen_cycle": 1}
     data["cycles"][0]["selection"]["shown"] = ["\n\tfirst\n", "second"]
