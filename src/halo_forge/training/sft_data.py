@@ -180,15 +180,15 @@ def as_problem_set(name: str) -> ProblemSet | None:
     columns = {*first.columns, *first.data}  # the first row of a table may have empty cells
     if {"completion", "messages"} & set(map(str.lower, columns)):
         return None
-    answers = set(filter(has_answers, columns)) - _REFERENCE_KEYS
-    if not answers:
-        return load_problems(name)
+    answers = set(filter(has_answers, columns))
     try:
         problems = load_problems(name)
     except ProblemFileError:
+        if answers <= _REFERENCE_KEYS:
+            raise
         return None  # answers that come with some tests
     without_answers = {key: value for key, value in first.data.items() if key not in answers}
-    if has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
+    if answers and has_tests(without_answers) and all(problem.solution is None for problem in problems.problems):
         return None  # the same, with tests that happen to be valid
     return problems
 

@@ -747,6 +747,13 @@ def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: 
     assert as_problem_set(file(row | {"solution": "def f(): return 1"})) is not None
 
 
+@pytest.mark.parametrize("column", ["code", "canonical_solution", "reference_solution"])
+def test_a_column_that_is_not_read_as_a_reference_has_answers(file: Callable[..., str], column: str) -> None:
+    row = {"prompt": "Write f.", "tests": "assert f() == 1"}
+    assert as_problem_set(file(row | {column: "def f(): return 1"})) is None
+    assert as_problem_set(file(row)) is not None
+
+
 @pytest.mark.parametrize("column", ["completion", "response"])
 def test_a_table_of_answers_with_tests_may_start_with_an_empty_answer(file: Callable[..., str], column: str) -> None:
     rows = "Write f.,,assert f() == 1", "Write g.,def g(): return 1,assert g() == 1"
