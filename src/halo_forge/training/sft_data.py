@@ -273,10 +273,10 @@ class _Reader:
         return encoded
 
     def _pair(self, prompt: str, completion: str) -> Encoded:
+        if is_blank(without_end(self.tokenizer, completion)):
+            raise UnusableRow("the answer has only an end token; leave the row out")
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
-        elif is_blank(without_end(self.tokenizer, completion)):
-            raise UnusableRow("the answer has only an end token; leave the row out")
         elif self._is_in_own_template(prompt):
             tokens, start = self.tokenizer.encode_answer(prompt), self._template_start
             if tokens[0] != start and (with_bos := self.tokenizer.encode_text(prompt))[0] == start:

@@ -739,6 +739,11 @@ def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str
     assert shown(read(file({"prompt": "q", "completion": "a|\n"}), BASE)) == [("q", "a|")]
 
 
+def test_a_base_model_does_not_learn_an_answer_that_is_only_an_end_token(file: Callable[..., str]) -> None:
+    with pytest.raises(SampleFileError, match="the answer has only an end token"):
+        read(file({"prompt": "q", "completion": "|"}), BASE)
+
+
 def test_answers_with_valid_tests_are_learned_unless_there_are_references(file: Callable[..., str]) -> None:
     row = {"prompt": "Write f.", "response": "def f(): return 1", "tests": "assert f() == 1"}
     assert as_problem_set(file(row)) is None
