@@ -68,7 +68,7 @@ from halo_forge.training.sft_rows import (
 from halo_forge.types import JSONObject, PromptStyle
 
 _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
-_MAX_UNUSABLE_SHARE = 0.05  # of a file's rows; more suggest that the file is misread, or meant for another model
+_MAX_UNUSABLE_SHARE = 0.05  # of the rows not marked as bad; more suggest a misread file, or one for another model
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
     r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n)?"
 )
