@@ -71,7 +71,7 @@ def _are_alike(a: Result, b: Result) -> bool:
 def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> list[str]:
     comparable = {file: other for file, other in others.items() if _are_alike(results[0], other)}
     candidates = [*results, *comparable.values()]
-    numbers = stage_numbers(candidates)
+    numbers = stage_numbers(candidates, named=len(results))
     if all(number is None for number in numbers[: len(results)]):
         return []
 

@@ -26,14 +26,15 @@ def stage_id(sha256: str) -> str:
     return sha256[:_ID_LENGTH]
 
 
-def stage_numbers(results: Sequence[Result]) -> list[int | None]:
+def stage_numbers(results: Sequence[Result], *, named: int = 0) -> list[int | None]:
     """Each result's position in the order of training; ``None`` if it is not a stage.
 
-    Only the training with the most stages among the results counts, and only if these are at least two.
+    Only one training counts, and only if the results have at least two of its stages. It is the one with the most
+    stages among the first `named` results, and in a tie among all results.
     """
     trainings = (_numbers_from_steps(results), *_numbers_from_stage_ids(results), _numbers_from_names(results))
-    longest = max(trainings, key=lambda numbers: len(set(numbers) - {None}))
-    return longest if len(set(longest) - {None}) > 1 else [None] * len(results)
+    chosen = max(trainings, key=lambda numbers: (len(set(numbers[:named]) - {None}), len(set(numbers) - {None})))
+    return chosen if len(set(chosen) - {None}) > 1 else [None] * len(results)
 
 
 def is_greedy(result: Result) -> bool:

@@ -30,6 +30,12 @@ def test_other_models_and_side_branches_keep_their_places() -> None:
     assert order(*results) == ["other", "first", "sham", "second"]
 
 
+def test_a_longer_training_does_not_displace_that_of_the_named_results() -> None:
+    results = (of("base", sha256=BASE), of("sft", "1"), of("raft", "1", "2"))
+    longer = (of("x", "7"), of("y", "7", "8"), of("z", "7", "8", "9"))
+    assert stage_numbers([*results, *longer], named=2) == [0, 1, 2, None, None, None]
+
+
 def test_models_without_a_record_are_known_by_their_directories() -> None:
     sources = ("models/raft/cycle_10/final_model", "models/raft/cycle_9_final", "models/sft/final_model", "gpt")
     assert stage_numbers([of(source, source=source) for source in sources]) == [10, 9, 0, None]
