@@ -30,7 +30,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``. So we search subfolders too:
     for a single result we add all comparable results, and for a glob pattern the other stages of the same training.
     The files of a folder or a pattern have no order that the user chose, so stages are sorted in training order. With
-    `is_gate` (``--require``) a pattern gets no stages and nothing is sorted, as that would change what is tested.
+    `is_gate` (``--require``) nothing is sorted or added to two or more results, as that would change what is tested.
     """
     results, notes = load_results(sources)
     if not results:
