@@ -23,7 +23,7 @@ from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.files import store_errors
+from halo_forge.store.files import back_up, store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
@@ -53,6 +53,7 @@ def start_over(spec: RunSpec) -> RunSpec:
     """Apply ``--fresh`` now to a run that starts later. Returns the spec to start it with."""
     files = RunFiles.of(Path(str(spec.output)))
     if not (identity := read_identity(files)):
+        back_up(files, files_with_work(files))  # such as a result that was kept without its other files
         return spec
     RunStore.open(files.result, identity, fresh=True).close()
     return spec.model_copy(update={"fresh": False})

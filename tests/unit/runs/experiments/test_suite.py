@@ -131,6 +131,22 @@ def test_a_fresh_suite_that_stops_in_its_first_cell_resumes_without_the_old_resu
     assert (Path("out/p/f.samples.jsonl.old-1").exists(), list(Path("out/p").glob("*.old-2"))) == (True, [])
 
 
+def test_a_fresh_suite_that_stops_sets_aside_a_result_without_its_other_files() -> None:
+    def stop_in_first_cell(event: object) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    both, cancel = suite(BAD, M, samples=1), threading.Event()
+    measured(both)
+    for file in list(Path("out/p").glob("m.*.json*")):
+        file.unlink()
+    with pytest.raises(Cancelled):
+        run_suite(replace(both, fresh=True), stop_in_first_cell, cancel)
+
+    assert Path("out/p/m.json.old-1").exists()
+    assert cells(measured(both)[1])[-1] == "[2/2] m on p"
+
+
 def test_a_cell_that_was_stopped_while_it_was_judged_again_is_resumed() -> None:
     def stop_in_first_cell(event: object) -> None:
         if isinstance(event, Progress):
