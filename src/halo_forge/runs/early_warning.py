@@ -26,7 +26,7 @@ def warn_on_truncated_thinking(
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             has_warned = True
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
-            listener(Note(f"{what}, and count as failures; stop with Ctrl-C, and add {options}", alarming=True))
+            listener(Note(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}", alarming=True))
         yield sample
 
 
