@@ -104,6 +104,14 @@ def test_a_repair_that_only_breaks_lines_is_no_duplicate_of_its_failed_try(ran: 
     assert exported(ran, "lines.jsonl", "repair.json", "--format", "kto")["kept"] == {"accepted after feedback": 1}
 
 
+def test_full_feedback_without_a_repair_gets_no_warning(ran: CommandLine) -> None:
+    ran.write("echo.jsonl", ECHO)
+    ran.write("right.jsonl", {"problem_id": "echo", "text": "print(7)"})
+    run = (*RUN[:3], "scripted:right.jsonl", "-p", "echo.jsonl", "-n", "1", "--tries", "2", "-o", "right.json")
+    ran(*run, "--feedback", "full")
+    assert "hidden tests" not in ran("data", "export", "right.json", "-o", "first.jsonl").err
+
+
 def test_repairs_that_may_copy_hidden_tests_get_a_warning(ran: CommandLine) -> None:
     ran.write("echo.jsonl", ECHO)
     ran.write("copier.jsonl", {"problem_id": "echo", "text": "1"}, {"problem_id": "echo", "text": "print(7)", "try": 2})

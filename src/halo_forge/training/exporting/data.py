@@ -69,7 +69,8 @@ def _rows_of_results(
         what = f"{untested} of {pluralise(len(problems), 'problem has', 'problems have')} no tests"
         listener(Note(f"warning: {what}, so any answer that compiles passes"))
     for result in (source.result for source in sources):
-        if result.feedback is Feedback.FULL and result.later_tries and spec.format != "pairs":
+        has_repairs = any(later.passed for later in result.later_tries.values())
+        if result.feedback is Feedback.FULL and has_repairs and spec.format != "pairs":
             what = f"{quote_path(result.path)} was made with --feedback full, so its repairs may copy the hidden tests"
             listener(Note(f"warning: {what}, which a model would learn; run it again with --feedback errors"))
     with open_index(folder / "samples.sqlite", spec, dropped) as index:
