@@ -96,7 +96,7 @@ def _rows_of_results(
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
     if is_of_a_run(name) or starts_like_result(Path(name)):
-        raise UserError(f"{name} is a result; give its problem set, or use --format sft, pairs or kto")
+        raise UserError(f"{name} is a result; give its problem set, or its result file with --format sft, pairs or kto")
     for option in map(option_of, sorted(spec.model_fields_set & {"seed", "per_problem"})):
         listener(Note(f"note: {option} has no effect, because --format {spec.format} exports no answers"))
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
