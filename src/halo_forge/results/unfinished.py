@@ -66,7 +66,8 @@ def files_of_run(path: str | Path) -> RunFiles | None:
 def state_of(files: RunFiles) -> RunState | None:
     """Whether an unfinished run is running or stopped; ``None`` if its last session has written its result."""
     is_running = is_locked(files.run)  # check the lock first: a finishing run writes its result before it unlocks
-    if files.result.exists() and not files.pending.exists():
+    has_result = files.result.exists() or starts_like_result(files.companion(""))  # --output may lack ".json"
+    if has_result and not files.pending.exists():
         return None
     return RunState.RUNNING if is_running else RunState.STOPPED
 

@@ -17,6 +17,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.tries_text import gain_lines
+from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.results import load_results
 from halo_forge.results.inspecting import samples_of
 from halo_forge.results.schema import Result, RunState, Unfinished
@@ -222,6 +223,14 @@ def test_another_file_of_the_same_name_is_not_taken_for_the_result(store: RunSto
     assert [result.path for result in load_results([tmp_path], unfinished=True).results] == [str(store.files.result)]
     (tmp_path / "x").write_text('{"total": 1, "pass_at_k": {}}')  # as after --output x
     assert files_of_run(store.files.run) == RunFiles.of(tmp_path / "x")
+
+
+def test_a_watched_run_may_finish_under_a_name_without_the_extension(store: RunStore, tmp_path: Path) -> None:
+    catalogue = Catalogue(str(store.files.samples))
+    (tmp_path / "x").write_text('{"total": 1, "pass_at_k": {}}')  # as after --output x
+    store.files.pending.unlink()
+    assert state_of(store.files) is None
+    assert list(map(catalogue.path, catalogue.names())) == [tmp_path / "x"]
 
 
 def test_the_settings_of_another_tool_are_no_run(tmp_path: Path) -> None:

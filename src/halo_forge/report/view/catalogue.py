@@ -60,6 +60,8 @@ class Catalogue:
         if name not in self._paths:
             self.names()  # rescan the folder, because the run may be new
         path = self._paths.get(name)
+        if path is not None and not path.exists() and (files := files_of_run(path)) is not None:
+            path = files.result  # only the finished run shows whether its name ends in ".json"
         return path if path is not None and self._has_only_safe_files(path) else None
 
     def _files(self) -> Iterator[Path]:
