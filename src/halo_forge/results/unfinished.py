@@ -153,6 +153,8 @@ class RunWatch:
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         result = result.model_copy(update={"unfinished": progress})
+        if self._stamp is None:  # only the pending file says which problems have tests
+            result = result.model_copy(update={"judged_by": None})
         no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():

@@ -158,6 +158,13 @@ def test_a_stopped_run_of_an_earlier_release_has_no_total(store: RunStore) -> No
     assert str(read_unfinished(store.files).unfinished) == "stopped, 1 judged"
 
 
+def test_a_run_without_its_pending_file_does_not_claim_to_have_tests(store: RunStore) -> None:
+    judge(store, sample(0))
+    assert read_unfinished(store.files).judged_by == "tests"
+    store.files.pending.unlink()
+    assert read_unfinished(store.files).judged_by is None
+
+
 def test_a_run_that_lists_no_problems_counts_all_waiting_samples() -> None:
     result = read_unfinished(RunFiles.of(Path(__file__).parents[2] / "golden/runs/run.json"))
     assert result.unfinished == Unfinished(state=RunState.STOPPED, judged=6, waiting=30)
