@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from halo_forge.errors import os_errors
-from halo_forge.models.messages import as_object
-from halo_forge.problems.kattis.package import Package, PackageError, as_number, as_words
+from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
 from halo_forge.types import Case, JSONObject
 
 _MAX_DEPTH = 20  # maximum nesting of test groups; symlinks may form a loop
@@ -70,7 +69,7 @@ def _text(package: Package, path: Path) -> str:
 
 def _full_score(package: Package, group: Path, settings: JSONObject, member_count: int) -> float | None:
     """The maximum score of one case of this group; ``None`` if cases are not scored or have no maximum."""
-    if not member_count or as_object(package.settings.get("grading")).get("objective") == "min":
+    if not member_count or as_dict(package.settings.get("grading")).get("objective") == "min":
         return None
     if package.is_legacy:
         if "score" not in package.types:

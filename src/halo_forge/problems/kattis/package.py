@@ -6,9 +6,9 @@ import math
 import os
 import re
 from pathlib import Path
+from typing import Any
 
 from halo_forge.errors import first_line
-from halo_forge.models.messages import as_object
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject, LimitOverrides
 
@@ -35,7 +35,7 @@ class Package:
         self.settings = self.yaml(path / METADATA)
         self.is_legacy = str(self.settings.get("problem_format_version", "legacy")).startswith("legacy")
         self.types = {*as_words(self.settings.get("type")), *as_words(self.settings.get("validation"))}
-        for name, value in as_object(self.settings.get("constants")).items():
+        for name, value in as_dict(self.settings.get("constants")).items():
             variants = value if isinstance(value, dict) else {"value": value}
             self._constants |= {f"{name}.{variant}": str(text) for variant, text in variants.items()}
             self._constants[name] = str(variants.get("value"))
@@ -89,7 +89,7 @@ class Package:
 
     def limits(self) -> LimitOverrides:
         """The limits in ``problem.yaml``. The time limit may also be in the files of BAPCtools and DOMjudge."""
-        stated = as_object(self.settings.get("limits"))
+        stated = as_dict(self.settings.get("limits"))
         time = stated.get("time_limit")
         if time is None and (path := self.path / ".timelimit").is_file():
             time = self.text(path).strip()
@@ -127,3 +127,8 @@ def as_words(value: object) -> tuple[str, ...]:
     if isinstance(value, list):
         return tuple(map(str, value))
     return () if value is None else tuple(str(value).split())
+
+
+def as_dict(value: object) -> dict[Any, Any]:
+    """The value if it is a dict, otherwise an empty dict."""
+    return value if isinstance(value, dict) else {}

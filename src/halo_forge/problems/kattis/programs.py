@@ -8,9 +8,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from halo_forge.errors import quote
-from halo_forge.models.messages import as_object
 from halo_forge.problems.code_prompts import parse_python
-from halo_forge.problems.kattis.package import Package, PackageError, as_number, as_words
+from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
 from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 
@@ -133,7 +132,7 @@ def default_comparison(arguments: Sequence[str]) -> OutputComparison:
 def read_submissions(package: Package) -> tuple[Submission, ...]:
     """The submissions for which a folder's name or ``submissions.yaml`` states a verdict."""
     root = package.path / "submissions"
-    yaml_rules = {str(glob): as_object(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
+    yaml_rules = {str(glob): as_dict(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
     folders = _LEGACY_RULES_BY_FOLDER if package.is_legacy else _RULES_BY_FOLDER
     # submissions.yaml adds rules, and overrides single keys of the folders' default rules.
     rules = {**yaml_rules, **{folder: rule | yaml_rules.get(folder, {}) for folder, rule in folders.items()}}

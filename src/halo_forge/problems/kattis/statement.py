@@ -6,8 +6,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from halo_forge.models.messages import as_object
-from halo_forge.problems.kattis.package import Package, PackageError
+from halo_forge.problems.kattis.package import Package, PackageError, as_dict
 
 _FOLDERS = ("statement", "problem_statement")
 _COMMENT = re.compile(r"^[ \t]*%.*\n", re.M)
@@ -39,7 +38,7 @@ def read_statement(package: Package) -> str | None:
 def write_prompt(package: Package, statement: str | None) -> str:
     """The prompt of a package: its title, statement and sample cases, and the request to write a program."""
     name = package.settings.get("name")  # a text, or texts by language: {"en": …, "sv": …}
-    title = as_object(name).get("en") or next(iter(as_object(name).values()), name)
+    title = as_dict(name).get("en") or next(iter(as_dict(name).values()), name)
     if statement is not None and (heading := _TITLE.search(statement)):
         statement, title = statement.replace(heading[0], ""), heading[1] or title
     request = _REQUEST + (_INTERACTIVE_NOTE if "interactive" in package.types else "")
