@@ -179,8 +179,7 @@ class Symptoms:
 
 def may_lack_package(problem: Problem, error: str) -> bool:
     """Whether installing a package could fix a failed import. It can't if the answer had to write the module."""
-    own_files = () if problem.project is None else (*problem.project.editable, *problem.project.reference)
-    own_modules = {path.removeprefix("src/").partition("/")[0].removesuffix(".py") for path in own_files}
+    own_modules = {path.removeprefix("src/").partition("/")[0].removesuffix(".py") for path in problem.own_files}
     return not problem.has_all_packages and own_modules.isdisjoint(re.findall(r"No module named '(\w+)", error))
 
 

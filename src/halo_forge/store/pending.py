@@ -35,7 +35,7 @@ class ProblemFacts:
     is_long_context: bool = False
     limits: LimitOverrides = field(default_factory=LimitOverrides)
     max_tokens: int | None = None  # the problem's own
-    own_files: tuple[str, ...] = ()  # those of a project that an answer may have to write
+    own_files: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, problem: Problem) -> ProblemFacts:
@@ -55,7 +55,7 @@ class ProblemFacts:
             is_long_context=problem.is_long_context,
             limits=problem.limits,
             max_tokens=problem.sampling.max_tokens,
-            own_files=() if problem.project is None else (*problem.project.editable, *problem.project.reference),
+            own_files=problem.own_files,
         )
 
 

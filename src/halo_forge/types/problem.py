@@ -350,6 +350,11 @@ class Problem:
         return self.is_long_context or self.instance is not None
 
     @property
+    def own_files(self) -> tuple[str, ...]:
+        """The paths and patterns of the files in a project that an answer may have to write."""
+        return () if self.project is None else (*self.project.editable, *self.project.reference)
+
+    @property
     def is_tree(self) -> bool:
         """Whether an answer changes files, instead of being a program of its own."""
         return self.work is not None
