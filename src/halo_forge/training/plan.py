@@ -119,7 +119,7 @@ class Plan:
         """The plan as JSON, without the further tests, which may be added at any time."""
         left_out = ("teacher", "greedy_test", "has_own_temperatures", "also_test")
         plan = {name: value for name, value in asdict(self).items() if name not in left_out}
-        plan |= {"base": str(self.base), "settings": self.settings.given()}
+        plan |= {"base": str(self.base.absolute()), "settings": self.settings.given()}
         plan["training"] = self.training.as_json()
         if self.teacher is not None:
             plan["teacher"] = self.teacher.identity()

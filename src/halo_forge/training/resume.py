@@ -101,6 +101,8 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
+    if os.path.realpath(stored["model"]) == new["base"]:  # a relative --model, whose project may have moved
+        old["base"] = new["base"]
     is_corrected = _has_corrected_problems(paths, stored, requested)
     if is_corrected:
         old |= {name: new[name] for name in (*SPLITS, "hashes")}

@@ -526,6 +526,21 @@ def test_the_base_may_be_named_by_another_path(tmp_path: Path) -> None:
         check_resumable(place, replace(PLAN, base=tmp_path / PLAN.base), knows_base=True)
 
 
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_a_run_resumes_from_another_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_moved: bool
+) -> None:
+    (project := tmp_path / "project").mkdir()
+    monkeypatch.chdir(project)
+    place = begun(tmp_path, done=0)
+    place.plan.write_text(json.dumps(replace(PLAN, model="base").identity()))
+    monkeypatch.chdir(project.rename(tmp_path / "moved") if has_moved else tmp_path)
+    base = Path("base") if has_moved else project / "base"
+    check_resumable(place, replace(PLAN, model=str(base), base=base), knows_base=True)
+    with pytest.raises(StoreError, match=r"\(base: "):
+        check_resumable(place, replace(PLAN, model="other", base=Path("other")), knows_base=True)
+
+
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     assert stored_defaults(RunPaths(tmp_path)) is None
     place = begun(tmp_path, done=1)
