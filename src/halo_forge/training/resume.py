@@ -150,7 +150,9 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
             set_aside(cycle.gguf)
         set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
 
-    for cycle in with_outdated_samples(map(paths.cycle, range(1, cycles + 1))):
+    suffixes = (folder.name.removeprefix("cycle_") for folder in paths.root.glob("cycle_*"))
+    numbers = {*range(1, cycles + 1), *map(int, filter(str.isdecimal, suffixes))}  # --cycles may have been higher
+    for cycle in with_outdated_samples(map(paths.cycle, sorted(numbers))):
         _set_aside_phase(cycle.samples)
         cycle.selection.unlink(missing_ok=True)
 

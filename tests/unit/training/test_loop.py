@@ -473,6 +473,19 @@ def test_the_unfinished_samples_of_a_deleted_model_are_drawn_again(
     assert drawn.run.exists() == place.cycle(2).selection.exists() == is_kept
 
 
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_cycle_that_was_given_up_loses_its_samples_with_their_model(tmp_path: Path, is_deleted: bool) -> None:
+    place, shorter = begun(tmp_path, done=1), replace(PLAN, cycles=1)
+    place.plan.write_text(json.dumps(shorter.identity()))
+    drawn = RunFiles.of(place.cycle(2).samples)
+    drawn.run.write_text("{}")
+    place.final.write_text("{}")
+    if is_deleted:
+        (place.cycle(1).root / NAME).unlink()
+    claim(place, shorter)
+    assert drawn.run.exists() == place.final.exists() != is_deleted
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
