@@ -99,7 +99,10 @@ def _run_folder(suite: Suite) -> Path:
 
 
 def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
-    """The results in `folder` of this run's checkpoints that are skipped, or deleted (``save_total_limit``)."""
+    """The results in `folder` of this run's checkpoints that are skipped, or deleted (``save_total_limit``).
+
+    They are recognised by their model's path, so they may not be found after the trainer's folder has moved.
+    """
     run, results = _run_folder(suite), []
     for file in folder.glob("checkpoint-*.json"):
         if step_of(Path(file.stem)) is None or file.stem in suite.models:
