@@ -7,6 +7,7 @@ the model's path, or else in the path of the result file. So are another trainer
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import PurePath
@@ -101,7 +102,7 @@ def _numbers_from_paths(
     def numbers(path_of: Callable[[Result], str]) -> list[int | None]:
         matches = [None if skip(result) else pattern.search(path_of(result)) for result in results]
         runs = {  # each benchmark may have its own folder of results
-            (str(result.setting("problems", "hash")), match["run"])
+            (str(result.setting("problems", "hash")), os.path.abspath(os.path.expanduser(match["run"])))
             for result, match in zip(results, matches, strict=True)
             if match and match["number"]
         }

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
+import pytest
+
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, stage_id, stage_numbers
 from support.comparing import result
@@ -45,6 +49,15 @@ def test_some_stages_may_be_known_by_their_directories_and_others_by_their_resul
         for source in ("model.gguf", "http://host/v1#tuned", f"/data/out/{stage}9"):
             assert stage_numbers([local, of(f"results/{stage}9", source=source)]) == [10, 9]
             assert stage_numbers([local, of(f"other/{stage}9", source=source)]) == [None, None], "two runs"
+
+
+def test_the_path_of_one_training_may_be_spelled_in_several_ways(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    sources = (f"{tmp_path}/out/checkpoint-10", "out/checkpoint-5", "./out/checkpoint-7", "~/out/checkpoint-2")
+    assert stage_numbers([of("x", source=source) for source in sources]) == [10, 5, 7, 2]
 
 
 def test_each_benchmark_may_have_its_own_folder_of_result_files() -> None:
