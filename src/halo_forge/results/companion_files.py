@@ -26,6 +26,7 @@ from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import decode_as, decode_line, intact_lines
+from halo_forge.store.pending import read_pending
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -101,6 +102,8 @@ def evidence_of(result: Result, *, max_chars: int = _MAX_ANSWER_CHARS) -> Result
         return ResultEvidence(gaps=(f"{error}.",))
     gaps: list[str] = []
     problems = stored_problems(files)
+    if result.unfinished and (pending := read_pending(files.pending)):  # an earlier command may have had others
+        problems = {facts.id: problems[facts.id] for facts in pending.problems if facts.id in problems}
     answers = tuple(_read_answers(files, result, problems, gaps, max_chars))
     if not gaps and result.unfinished is None:  # a running run may have added samples since
         gaps += sample_gaps(result, files, answers)

@@ -18,6 +18,7 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results import load_results
+from halo_forge.results.companion_files import evidence_of
 from halo_forge.results.inspecting import samples_of
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
@@ -139,6 +140,15 @@ def test_an_episode_is_playing_then_waiting_then_judged(store: RunStore) -> None
     judge(store, sample(0))
     watch.update()
     assert (watch.store.playing, watch.store.waiting, list(watch.store.judged)) == ({}, {}, [("p", 0)])
+
+
+def test_a_report_has_only_the_problems_of_the_present_command(store: RunStore) -> None:
+    store.write_problems([to_stored(replace(PROBLEMS["p"], id=name)) for name in ("earlier", "p", "q")])
+    judge(store, sample(0, "earlier"))
+    judge(store, sample(0, "p"))
+    evidence = evidence_of(read_unfinished(store.files))
+    assert [answer.sample.key for answer in evidence.answers] == [("p", 0)]
+    assert (list(evidence.problems), evidence.gaps) == (["p", "q"], ())
 
 
 def test_an_extended_run_shows_the_problems_of_its_present_command(store: RunStore) -> None:
