@@ -108,7 +108,13 @@ def _without_comments(code: str, language: Language) -> str:
         literal = code[opening.start() : end].encode("unicode_escape").decode()
         separator = " " if re.fullmatch(r"\w\w", parts[-1][-1:] + code[end : end + 1]) else ""
         parts.append(separator if is_comment else literal.replace(" ", r"\x20"))  # the spaces in a string count
-    return " ".join("".join([*parts, code[end:]]).split())
+    return _without_formatting("".join([*parts, code[end:]]), language)
+
+
+def _without_formatting(code: str, language: Language) -> str:
+    """Reduce white space to single spaces, except for the line break that ends a Bash command or a ``#`` directive."""
+    lines = (" ".join(line.split()) for line in code.split("\n") if line.strip())
+    return "".join(line + ("\n" if language is Language.BASH or line[0] == "#" else " ") for line in lines).rstrip()
 
 
 @dataclass(frozen=True, slots=True)

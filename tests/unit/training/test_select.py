@@ -71,6 +71,13 @@ def test_a_comment_inside_a_line_separates_only_words() -> None:
     assert bare("int/**/x;", Language.CPP) == bare("int x;", Language.CPP)
 
 
+@pytest.mark.parametrize(
+    ("language", "code"), [(Language.BASH, "read a%secho $a"), (Language.C, "#include <stdio.h>%sint main() {}")]
+)
+def test_a_line_break_counts_after_a_command_or_a_directive(language: Language, code: str) -> None:
+    assert bare(code % " \n\n  ", language) == bare(code % "\n", language) != bare(code % " ", language)
+
+
 def test_other_languages_go_by_their_text() -> None:
     first = "int main() {\n  // one\n  return 1; /* two\n lines */\n}"
     assert bare(first, Language.C) == bare("int main() { return 1; }", Language.C)
