@@ -105,6 +105,8 @@ def _without_comments(code: str, language: Language) -> str:
         end = literal_end or len(code)
         is_code = literal_end is None or code.endswith("\\", 0, opening.start())  # JavaScript's /[/*]/ and /https:\/\//
         is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_code
+        if is_comment and code.startswith((")", "]", ",", ";"), end):
+            parts[-1] = parts[-1].rstrip(" ")  # the space belongs to the comment
         literal = code[opening.start() : end].encode("unicode_escape").decode()
         separator = " " if re.fullmatch(r"\w\w", parts[-1][-1:] + code[end : end + 1]) else ""
         parts.append(separator if is_comment else literal.replace(" ", r"\x20"))  # the spaces in a string count

@@ -78,6 +78,11 @@ def test_a_line_break_counts_after_a_command_or_a_directive(language: Language, 
     assert bare(code % " \n\n  ", language) == bare(code % "\n", language) != bare(code % " ", language)
 
 
+def test_the_space_before_a_comment_at_the_end_of_an_argument_does_not_count() -> None:
+    assert bare("f(a /* one */, b /* two */);", Language.C) == bare("f(a, b);", Language.C)
+    assert bare("f(a /* one */ + b);", Language.C) == bare("f(a + b);", Language.C)
+
+
 def test_other_languages_go_by_their_text() -> None:
     first = "int main() {\n  // one\n  return 1; /* two\n lines */\n}"
     assert bare(first, Language.C) == bare("int main() { return 1; }", Language.C)
