@@ -31,19 +31,20 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     if program is None or problem.is_tree:
         return None
 
+    program, prompt = program.replace("\r\n", "\n"), problem.prompt.replace("\r\n", "\n")
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
-    is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(problem.prompt)
+    is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(prompt)
     code = program if is_bare else _code_in(problem, program)
     is_only_body = code.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
         text = _in_code_block(problem, program) if code == program else program
-    elif form is SampleForm.COMPLETION and (code.startswith(problem.prompt) or is_only_body):
-        text = code.removeprefix(problem.prompt)
+    elif form is SampleForm.COMPLETION and (code.startswith(prompt) or is_only_body):
+        text = code.removeprefix(prompt)
     elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block
         text = code.rstrip()
     else:
         return None
-    return Sample(problem.id, 0, text.replace("\r\n", "\n"), form, FinishReason.STOP)
+    return Sample(problem.id, 0, text, form, FinishReason.STOP)
 
 
 def _code_in(problem: Problem, text: str) -> str:
