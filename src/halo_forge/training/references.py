@@ -78,16 +78,19 @@ def passing_references(
             stop_if_cancelled(cancel)
             if problem.fault is not None:
                 return "not judged"
-            if (answer := as_answer(problem, tokenizer)) is None:
+            if (whole := as_answer(problem, tokenizer)) is None:
                 return "missing" if problem.solution is None else "not in the form of an answer"
             stops = stop_sequences(problem, tokenizer.settings, tokenizer.style)
-            if (cut := truncate_at_stop(answer.text, stops)) is not None:
-                answer = replace(answer, text=cut)  # a sampled answer ends there too, and may then lack a helper
+            cut = truncate_at_stop(whole.text, stops)  # a sampled answer ends there too, and may then lack a helper
+            answer = whole if cut is None else replace(whole, text=cut)
             if looks_up_tests(problem, answer.text):
                 return "with the tests' values"
             verdict = judge(judging.verifier, problem, answer)
+            if verdict.score is None:
+                return "not judged"
             if not verdict.passed:
-                return "not judged" if verdict.score is None else "failing"
+                passes_uncut = cut is not None and judge(judging.verifier, problem, whole).passed
+                return "cut off by a stop sequence" if passes_uncut else "failing"
             return TrainingCandidate(answer, verdict, REFERENCE_CYCLE, of_base=False)
 
         with waiting(listener, "judging the references"), ThreadPoolExecutor(judging.workers) as pool:

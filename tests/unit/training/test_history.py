@@ -249,13 +249,16 @@ def test_a_base_models_reference_ends_where_sampling_would_stop() -> None:
     bodies = {
         "needs its helper": "    return g()\n\ndef g():\n    return 1\n",
         "has a demo": "    return 1\n\nprint(f())\n",
+        "is wrong": "    return 2\n\nprint(f())\n",
     }
     base = Problem("", "def f():\n", Language.PYTHON, tests="assert f() == 1", prompt_is_code=True)
     problems = tuple(
         replace(base, id=name, solution=body, solution_form=SampleForm.COMPLETION) for name, body in bodies.items()
     )
     tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
+    events = list[Event]()
     kept = passing_references(
-        ProblemSet("set", "set", problems), tokenizer, JudgingSettings(workers=1), ignore, threading.Event()
+        ProblemSet("set", "set", problems), tokenizer, JudgingSettings(workers=1), events.append, threading.Event()
     )
+    assert events[-1].text == "1 reference can be learned; left out: 1 cut off by a stop sequence, 1 failing"
     assert [(one.sample.problem_id, one.sample.text) for one in kept] == [("has a demo", "    return 1\n")]
