@@ -34,6 +34,7 @@ _ADVISED_OPTION = re.compile(rf"{_START}({'|'.join(_KEYS).replace('_', '-')})(?!
 def for_teacher(advice: str) -> str:
     """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
     advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
+    advice = re.sub("add --sampling model .*", "give one with --temperature", advice)
     advice = advice.replace("use --samples", "use --train-samples")
     advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)

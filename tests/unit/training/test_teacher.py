@@ -25,6 +25,7 @@ from support.rafting import candidate
         ("name one: --model http://host/v1#big", "name one: --teacher http://host/v1#big"),
         ("leave --prompt-style chat out", "give a chat model, or --prompt-style completion"),
         ("try --engine transformers", "try --teacher-option engine=transformers"),
+        ("add --sampling model to use the model's own", "give one with --teacher-option temperature"),
         ("leave --engine out", "leave --teacher-option engine out"),
         ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
         ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
