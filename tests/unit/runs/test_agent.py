@@ -132,6 +132,12 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
     )
 
 
+@pytest.mark.parametrize("price", ["price_cached", "price_cache_write"])
+def test_a_price_for_the_cache_alone_makes_a_cost_limit_work(price: str) -> None:
+    write_config(cost_limit=2)
+    assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, temperature=1, **{price: 1})[1] == []
+
+
 def test_no_format_is_advised_that_a_configuration_would_refuse() -> None:
     write_config(step_limit=3)
     message = refusal(plan, agent_config="c.yaml", model=str)
