@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from enum import Enum
 from typing import Any, get_args
 
 from halo_forge.errors import ModelError, UserError, convert_errors, did_you_mean
@@ -48,7 +49,9 @@ def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextMa
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
     """The teacher's settings by field name, from ``KEY=VALUE`` texts or a mapping. An empty value becomes ``None``."""
     if isinstance(given, Mapping):
-        return {_field_name(str(key)): None if value == "" else value for key, value in given.items()}
+        # The child process that trains may be unable to import the caller's enum.
+        plain = {key: value.value if isinstance(value, Enum) else value for key, value in given.items()}
+        return {_field_name(str(key)): None if value == "" else value for key, value in plain.items()}
     options: dict[str, Any] = {}
     for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")

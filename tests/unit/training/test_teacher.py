@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import Any
 
 import pytest
@@ -58,6 +59,16 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     own = {"temperature": 0.8, "max_tokens": 512, "think_budget": 900, "request_field": {"a": 1, "b": 2}}
     assert teacher.settings.given() == {"system_prompt": "Hi", "time_limit": 2, "tries": 2, "concurrency": 2, **own}
     assert teacher.identity() == {"model": "big", **own}
+
+
+def test_a_callers_enum_is_not_sent_to_the_child_process() -> None:
+    class Effort(StrEnum):
+        LOW = "low"
+
+    value = RaftSettings(teacher="big", teacher_option={"reasoning_effort": Effort.LOW}).teacher_option[
+        "reasoning_effort"
+    ]
+    assert (type(value), value) == (str, "low")
 
 
 @pytest.mark.parametrize("options", [{"top-p": ""}, ["top-p=", "engine-option="]])  # TOML has no None
