@@ -3,8 +3,8 @@
 The paired t interval reflects only the observed per-problem score differences (`gaps`). If a model fails completely on
 3% of all problems, a sample of 50 often has none of them, and t wrongly puts it within 3 points. So our lower bound is
 a quantile of the Bayesian bootstrap of the differences plus an extra one of -1, and the upper bound likewise with +1
-(Gaffke's bound). For differences of 0 and 1 this is the Clopper-Pearson interval. With one sample per problem it
-excludes 0 when McNemar's exact test does. Its width is never 0.
+(Gaffke's bound). For differences of 0 and 1 the upper bound is the Clopper-Pearson bound. With one sample per problem
+the interval excludes 0 when McNemar's exact test does. Its width is never 0.
 """
 
 from __future__ import annotations
