@@ -14,6 +14,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from halo_forge.errors import StoreError
+from halo_forge.models.directories import model_directory
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
@@ -101,7 +102,8 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
-    if os.path.realpath(stored["model"]) == new["base"]:  # a relative --model, whose project may have moved
+    directory = model_directory(Path(stored["model"]))  # if that path is relative, the project may have moved
+    if directory is not None and os.path.realpath(directory) == new["base"]:
         old["base"] = new["base"]
     is_corrected = _has_corrected_problems(paths, stored, requested)
     if is_corrected:

@@ -381,9 +381,9 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
 def test_a_run_gets_more_cycles_in_a_folder_that_cannot_be_kept_aside(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     started = RunFiles.of(begun(tmp_path, done=3).final).run
     started.write_text("{}\n")
-    monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("os.path.ismount", lambda path: True)  # mounting needs privileges
     claim(RunPaths(Path()), replace(PLAN, cycles=4))
     assert not started.exists()
@@ -543,13 +543,15 @@ def test_the_base_may_be_named_by_another_path(tmp_path: Path) -> None:
 def test_a_run_resumes_from_another_working_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_moved: bool
 ) -> None:
-    (project := tmp_path / "project").mkdir()
+    project, base = tmp_path / "project", Path("sft/final_model")
+    (project / base).mkdir(parents=True)
+    (project / base / "config.json").write_text("{}")
     monkeypatch.chdir(project)
     place = begun(tmp_path, done=0)
-    place.plan.write_text(json.dumps(replace(PLAN, model="base").identity()))
+    place.plan.write_text(json.dumps(replace(PLAN, model="sft", base=base).identity()))
     monkeypatch.chdir(project.rename(tmp_path / "moved") if has_moved else tmp_path)
-    base = Path("base") if has_moved else project / "base"
-    check_resumable(place, replace(PLAN, model=str(base), base=base), knows_base=True)
+    base = base if has_moved else project / base
+    check_resumable(place, replace(PLAN, model=str(base.parent), base=base), knows_base=True)
     with pytest.raises(StoreError, match=r"\(base: "):
         check_resumable(place, replace(PLAN, model="other", base=Path("other")), knows_base=True)
 
