@@ -31,19 +31,20 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     if program is None or problem.is_tree:
         return None
 
+    program, prompt = program.replace("\r\n", "\n"), problem.prompt.replace("\r\n", "\n")
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
-    is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(problem.prompt)
+    is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(prompt)
     code = program if is_bare else _code_in(problem, program)
     is_only_body = code.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
         text = _in_code_block(problem, program) if code == program else program
-    elif form is SampleForm.COMPLETION and (code.startswith(problem.prompt) or is_only_body):
-        text = code.removeprefix(problem.prompt)
+    elif form is SampleForm.COMPLETION and (code.startswith(prompt) or is_only_body):
+        text = code.removeprefix(prompt)
     elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block
         text = code.rstrip()
     else:
         return None
-    return Sample(problem.id, 0, text.replace("\r\n", "\n"), form, FinishReason.STOP)
+    return Sample(problem.id, 0, text, form, FinishReason.STOP)
 
 
 def _code_in(problem: Problem, text: str) -> str:
@@ -77,16 +78,19 @@ def passing_references(
             stop_if_cancelled(cancel)
             if problem.fault is not None:
                 return "not judged"
-            if (answer := as_answer(problem, tokenizer)) is None:
+            if (whole := as_answer(problem, tokenizer)) is None:
                 return "missing" if problem.solution is None else "not in the form of an answer"
             stops = stop_sequences(problem, tokenizer.settings, tokenizer.style)
-            if (cut := truncate_at_stop(answer.text, stops)) is not None:
-                answer = replace(answer, text=cut)  # a sampled answer ends there too, and may then lack a helper
+            cut = truncate_at_stop(whole.text, stops)  # a sampled answer ends there too, and may then lack a helper
+            answer = whole if cut is None else replace(whole, text=cut)
             if looks_up_tests(problem, answer.text):
                 return "with the tests' values"
             verdict = judge(judging.verifier, problem, answer)
+            if verdict.score is None:
+                return "not judged"
             if not verdict.passed:
-                return "not judged" if verdict.score is None else "failing"
+                passes_uncut = cut is not None and judge(judging.verifier, problem, whole).passed
+                return "cut off by a stop sequence" if passes_uncut else "failing"
             return TrainingCandidate(answer, verdict, REFERENCE_CYCLE, of_base=False)
 
         with waiting(listener, "judging the references"), ThreadPoolExecutor(judging.workers) as pool:

@@ -14,6 +14,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from halo_forge.errors import StoreError
+from halo_forge.models.directories import model_directory
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
@@ -101,6 +102,9 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
+    directory = model_directory(Path(stored["model"]))  # if that path is relative, the project may have moved
+    if directory is not None and os.path.realpath(directory) == new["base"]:
+        old["base"] = new["base"]
     is_corrected = _has_corrected_problems(paths, stored, requested)
     if is_corrected:
         old |= {name: new[name] for name in (*SPLITS, "hashes")}
@@ -148,7 +152,9 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
             set_aside(cycle.gguf)
         set_aside(paths.sham.root)  # it was trained like the chosen cycle, which may be another one now
 
-    for cycle in with_outdated_samples(map(paths.cycle, range(1, cycles + 1))):
+    suffixes = (folder.name.removeprefix("cycle_") for folder in paths.root.glob("cycle_*"))
+    numbers = {*range(1, cycles + 1), *map(int, filter(str.isdecimal, suffixes))}  # --cycles may have been higher
+    for cycle in with_outdated_samples(map(paths.cycle, sorted(numbers))):
         _set_aside_phase(cycle.samples)
         cycle.selection.unlink(missing_ok=True)
 

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from enum import Enum
 from typing import Any, get_args
 
 from halo_forge.errors import ModelError, UserError, convert_errors, did_you_mean
@@ -34,6 +35,7 @@ _ADVISED_OPTION = re.compile(rf"{_START}({'|'.join(_KEYS).replace('_', '-')})(?!
 def for_teacher(advice: str) -> str:
     """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
     advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
+    advice = re.sub("add --sampling model .*", "give one with --temperature", advice)
     advice = advice.replace("use --samples", "use --train-samples")
     advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
@@ -47,7 +49,9 @@ def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextMa
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
     """The teacher's settings by field name, from ``KEY=VALUE`` texts or a mapping. An empty value becomes ``None``."""
     if isinstance(given, Mapping):
-        return {_field_name(str(key)): None if value == "" else value for key, value in given.items()}
+        # The child process that trains may be unable to import the caller's enum.
+        plain = {key: value.value if isinstance(value, Enum) else value for key, value in given.items()}
+        return {_field_name(str(key)): None if value == "" else value for key, value in plain.items()}
     options: dict[str, Any] = {}
     for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")

@@ -227,6 +227,14 @@ def test_a_base_model_learns_the_code_of_a_reference_with_backticks(prompt: str,
     assert ("" if answer is None else answer.text.rstrip()) == text
 
 
+@pytest.mark.parametrize("prompt", ["def f():\n", "def f():\r\n"])
+@pytest.mark.parametrize("solution", ["def f():\n    return 1\n", "def f():\r\n    return 1\r\n"])
+def test_a_reference_may_have_other_line_ends_than_its_prompt(prompt: str, solution: str) -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    answer = as_answer(Problem("p", prompt, Language.PYTHON, solution=solution, prompt_is_code=True), tokenizer)
+    assert (answer and answer.text) == "    return 1\n"
+
+
 @pytest.mark.slow
 def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
     demo, events = load_problems("demo-train", 1), list[Event]()
@@ -241,13 +249,16 @@ def test_a_base_models_reference_ends_where_sampling_would_stop() -> None:
     bodies = {
         "needs its helper": "    return g()\n\ndef g():\n    return 1\n",
         "has a demo": "    return 1\n\nprint(f())\n",
+        "is wrong": "    return 2\n\nprint(f())\n",
     }
     base = Problem("", "def f():\n", Language.PYTHON, tests="assert f() == 1", prompt_is_code=True)
     problems = tuple(
         replace(base, id=name, solution=body, solution_form=SampleForm.COMPLETION) for name, body in bodies.items()
     )
     tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
+    events = list[Event]()
     kept = passing_references(
-        ProblemSet("set", "set", problems), tokenizer, JudgingSettings(workers=1), ignore, threading.Event()
+        ProblemSet("set", "set", problems), tokenizer, JudgingSettings(workers=1), events.append, threading.Event()
     )
+    assert events[-1].text == "1 reference can be learned; left out: 1 cut off by a stop sequence, 1 failing"
     assert [(one.sample.problem_id, one.sample.text) for one in kept] == [("has a demo", "    return 1\n")]

@@ -381,9 +381,9 @@ def test_an_interrupted_final_test_starts_again_if_another_cycle_can_be_chosen(
 def test_a_run_gets_more_cycles_in_a_folder_that_cannot_be_kept_aside(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     started = RunFiles.of(begun(tmp_path, done=3).final).run
     started.write_text("{}\n")
-    monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("os.path.ismount", lambda path: True)  # mounting needs privileges
     claim(RunPaths(Path()), replace(PLAN, cycles=4))
     assert not started.exists()
@@ -473,6 +473,19 @@ def test_the_unfinished_samples_of_a_deleted_model_are_drawn_again(
     assert drawn.run.exists() == place.cycle(2).selection.exists() == is_kept
 
 
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_cycle_that_was_given_up_loses_its_samples_with_their_model(tmp_path: Path, is_deleted: bool) -> None:
+    place, shorter = begun(tmp_path, done=1), replace(PLAN, cycles=1)
+    place.plan.write_text(json.dumps(shorter.identity()))
+    drawn = RunFiles.of(place.cycle(2).samples)
+    drawn.run.write_text("{}")
+    place.final.write_text("{}")
+    if is_deleted:
+        (place.cycle(1).root / NAME).unlink()
+    claim(place, shorter)
+    assert drawn.run.exists() == place.final.exists() != is_deleted
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
@@ -524,6 +537,23 @@ def test_the_base_may_be_named_by_another_path(tmp_path: Path) -> None:
     check_resumable(place, replace(PLAN, base=PLAN.base.absolute()), knows_base=True)
     with pytest.raises(StoreError, match=r"\(base: "):
         check_resumable(place, replace(PLAN, base=tmp_path / PLAN.base), knows_base=True)
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_a_run_resumes_from_another_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_moved: bool
+) -> None:
+    project, base = tmp_path / "project", Path("sft/final_model")
+    (project / base).mkdir(parents=True)
+    (project / base / "config.json").write_text("{}")
+    monkeypatch.chdir(project)
+    place = begun(tmp_path, done=0)
+    place.plan.write_text(json.dumps(replace(PLAN, model="sft", base=base).identity()))
+    monkeypatch.chdir(project.rename(tmp_path / "moved") if has_moved else tmp_path)
+    base = base if has_moved else project / base
+    check_resumable(place, replace(PLAN, model=str(base.parent), base=base), knows_base=True)
+    with pytest.raises(StoreError, match=r"\(base: "):
+        check_resumable(place, replace(PLAN, model="other", base=Path("other")), knows_base=True)
 
 
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
