@@ -69,6 +69,7 @@ _ADVISED_PENALTY = 1.1
 _CHAT_SETTINGS = ("stop_after_code", "thinking", "think_budget", "reasoning_effort")
 _MORE_TEXT = "_more_text_"  # stands for what the model would have written next
 _CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
+_UNINDENTED_BODY = re.compile(r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE)  # the judge may indent it
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +164,8 @@ def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     body_starts = []
     if form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES:
+        if is_python and _UNINDENTED_BODY.search(text):
+            return False
         last_line = problem.prompt.rstrip().rpartition("\n")[2]
         body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
     if problem.entry_point is not None and problem.entry_point not in _CLASS.findall(text):
