@@ -35,17 +35,22 @@ def has_vacuous_test(tests: str) -> bool:
 
 
 def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
-    """The code in ``try`` and ``with``, in functions that are passed on (to ``assertRaises``), and what it calls."""
+    """The code in ``try`` and ``with``, in xfail tests and functions that are passed on, and what it calls."""
     callees = {node.func for node in nodes if isinstance(node, ast.Call)}
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
     kinds = ast.Try | ast.TryStar | ast.With | ast.AsyncWith | ast.Name | ast.Attribute
     roots: list[ast.AST] = [node for node in nodes if isinstance(node, kinds) and node not in callees]
+    roots += [test for test in functions if any(map(_is_xfail, test.decorator_list))]
     guarded: set[ast.AST] = set()
     while new := {node for root in roots for node in ast.walk(root)} - guarded:
         guarded |= new
         names = {getattr(node, "id", None) or getattr(node, "attr", None) for node in new}
         roots = [function for function in functions if function.name in names]
     return guarded
+
+
+def _is_xfail(decorator: ast.expr) -> bool:
+    return isinstance(decorator, ast.Call) and getattr(decorator.func, "attr", None) == "xfail"
 
 
 def _prints_comparison(node: ast.stmt) -> bool:

@@ -227,6 +227,8 @@ def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
         ("def less():\n    f(1) < 2\nassert raises(TypeError, function=less)", False),
         ("def less():\n    f(1) < 2\nfor one in [less]:\n    with raises(TypeError):\n        one()", False),
         ("def less():\n    f(1) < 2\ndef both():\n    less()\nwith raises(TypeError):\n    both()", False),
+        ("@pytest.mark.xfail(raises=TypeError, strict=True)\ndef test_a():\n    f(1) < 2", False),
+        ("@pytest.mark.timeout(1)\ndef test_a():\n    f(1) < 2", True),
         ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
         ("from checks import *  # the tests are in that module", False),
     ],
