@@ -227,6 +227,9 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     advice = "choose another --output, or keep it aside with --fresh"
     try:
         record = json.loads(paths.record.read_bytes())
+        has_lost_hash = record["asked"].get("data_sha256") and not requested.get("data_sha256")
+        if has_lost_hash and record["asked"]["data"] == requested["data"] and not os.path.exists(requested["data"]):
+            raise UserError(f"{requested['data']}: no such file; give the file that {paths.root} was trained on")
         changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:

@@ -246,6 +246,14 @@ def test_a_place_of_something_else(tmp_path: Path, name: str) -> None:
         _refuse_other_uses(root)
 
 
+def test_a_missing_data_file_is_not_called_another_setting(tmp_path: Path) -> None:
+    place = SftPaths(tmp_path)
+    asked = {"model": "m", "base": "m", "data": str(tmp_path / "a.jsonl"), "data_sha256": "ab", "settings": {}}
+    place.record.write_text(json.dumps({"asked": asked}))
+    with pytest.raises(UserError, match=r"a\.jsonl: no such file; give the file that .* was trained on"):
+        _refuse_other_settings(place, asked | {"data_sha256": None})
+
+
 def test_other_settings_are_named_and_a_record_that_is_none_too(tmp_path: Path) -> None:
     place = SftPaths(tmp_path)
     asked = {"model": "m", "base": "m", "settings": {"seed": 0, "learning_rate": None}}
