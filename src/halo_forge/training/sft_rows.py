@@ -348,7 +348,7 @@ def _message(turn: Any) -> Any:
         message["role"] = _ROLES.get(role, role)
     if content is None and (message.get("role") == "assistant" or message.get("tool_calls")):  # as servers send it
         message["content"] = ""
-    if isinstance(content, list):
+    if isinstance(content, list) and not any(isinstance(part, str) for part in content):  # validation refuses strings
         if any(part.get("type") in ("reasoning", "thinking") for part in as_objects(content)):
             raise UnreadableRow("a message has its thinking as a part of 'content'; move it to 'reasoning_content'")
         if not all(isinstance(part, dict) and isinstance(part.get("text"), str) for part in content):

@@ -488,6 +488,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"question": "q", "code": "print(1 + 1)", "output": "2"}, "both 'code' and 'output' may be the answer"),
         ({"prompt": "<s>[INST] q [/INST]", "completion": "a"}, "a prompt is written in a chat template already"),
         ({"messages": [{"role": "user", "content": [{"type": "image"}]}]}, "a message has a part that is no text"),
+        ({"messages": [{"role": "user", "content": ["q"]}]}, "'messages[0].content' must be a string"),
         (
             {"messages": [MESSAGE, {"role": "assistant", "content": [{"type": "reasoning", "text": "hm"}]}]},
             "a message has its thinking as a part of 'content'; move it to 'reasoning_content'",
