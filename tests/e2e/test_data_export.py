@@ -328,6 +328,16 @@ def test_a_benchmark_needs_a_flag_and_gets_a_warning(halo: CommandLine) -> None:
     assert len(halo.lines("rows.jsonl")) == 164
 
 
+def test_a_copy_of_demo_is_refused_but_not_another_set_of_that_name(tmp_path: Path) -> None:
+    copy, shipped = tmp_path / "demo.jsonl", files("halo_forge.problems") / "data"
+    copy.write_bytes((shipped / "demo.jsonl").read_bytes())
+    with pytest.raises(hf.UserError, match="demo has 16 test problems"):
+        hf.export(copy, format="grpo", output=tmp_path / "x.jsonl")
+
+    copy.write_bytes((shipped / "demo_train.jsonl").read_bytes())
+    assert hf.export(copy, format="grpo", output=tmp_path / "x.jsonl", limit=2).rows == 2
+
+
 def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLine) -> None:
     splits = {f"datasets/org/set/{split}.jsonl": json.dumps(ADD).encode() for split in ("train", "test")}
     listed = [{"split": "train", "path": "with_test/train.jsonl"}]

@@ -204,6 +204,9 @@ def exportable_problems(
 def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
     held_out = set() if result is None else _held_out(result, problem_set)
+    if problem_set.name == "demo":  # a user's own set may have this name too
+        demo_prompts = {problem.prompt for problem in load_problems("demo").problems}
+        held_out |= {problem.id for problem in problem_set.problems if problem.prompt in demo_prompts}
     if problem_set.name == _MBPP_TRAINING_SPLIT:
         return sum(problem.id in held_out for problem in problem_set.problems)
     if _is_for_testing(prompts, problem_set):
