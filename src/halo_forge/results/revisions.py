@@ -82,6 +82,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument([result, *compared])
     arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
+    if os.path.exists(output):  # `benchmark score` would resume it, and keep verdicts that may be outdated too
+        arguments.append("--fresh")
     # `benchmark score` knows only the first try, and judges every sample of the file.
     if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"

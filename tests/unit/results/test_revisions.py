@@ -79,6 +79,11 @@ def test_the_samples_of_a_linked_result_are_found_beside_its_target(stored: str)
     assert "my run.samples.jsonl' --prompts SET" in how_to_judge_again(result(0, path="latest.json"), [])
 
 
+def test_the_command_does_not_resume_an_earlier_rejudging(stored: str) -> None:
+    Path("my run-rejudged.json").touch()
+    assert "--output 'my run-rejudged.json' --fresh`" in how_to_judge_again(result(0, path=stored), [])
+
+
 def test_the_command_names_the_results_own_problems(stored: str) -> None:
     old, other = result(0, path=stored, prompts="own.jsonl"), result(NOW, prompts="other.jsonl")
     assert "--prompts own.jsonl " in how_to_judge_again(old, [other, old])
