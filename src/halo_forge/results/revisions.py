@@ -76,7 +76,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     """Advice with the command that judges `result` again. If it lacks ``--prompts``, `compared` may have it."""
     samples = _samples_file(result)
     if samples is None:
-        return "its samples are not beside it, so measure it again with this installation"
+        return "its samples were not found, so measure it again with this installation"
     condition = ", if that was benchmark run" if "sampling" in result.run else ""  # a training has no --rejudge
     repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
