@@ -45,7 +45,7 @@ def _is_record(file: Path) -> bool:
 
 
 def _is_trained_here(paths: CyclePaths, folder: Path) -> bool:
-    """Whether a training has ended here, and no other trainer has replaced the weights in `folder` since."""
+    """Whether a training has ended here, and those of its weights that are still in `folder` have kept their sizes."""
     has_ended = any(Output(place / FIGURES, _IS_FIGURES).is_ours() for place in (paths.root, paths.work))
     sizes = done_marker.recorded_sizes(paths.root)
     weights = (file for file in folder.glob("*.safetensors") if file in sizes)
