@@ -20,7 +20,7 @@ from halo_forge.runs import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore
 from halo_forge.training.select import SelectionRules, is_solved, is_whole, normalised_program
-from halo_forge.types import Problem, Sample, Verdict
+from halo_forge.types import Outcome, Problem, Sample, Verdict
 from halo_forge.types.events import Listener
 
 
@@ -52,25 +52,25 @@ class Rounds:
         quota = {name: count for name, count in self.first().items() if name in by_id}
         while True:
             yield quota
-            passed = Counter[str]()
+            outcomes = {name: Counter[Outcome]() for name in quota}
             programs = {name: set(self.programs[name]) for name in quota}
             for judged in store.read_judged():
                 name, index = judged.sample.key
                 if index < quota.get(name, 0):
-                    passed[name] += judged.verdict.passed
+                    outcomes[name][judged.verdict.outcome] += 1
                     if (program := usable_program(by_id[name], judged.sample, judged.verdict)) is not None:
                         programs[name].add(program)
 
-            raised = {name: self._next(name, drawn, passed[name], len(programs[name])) for name, drawn in quota.items()}
+            raised = {name: self._next(name, n, outcomes[name], len(programs[name])) for name, n in quota.items()}
             if raised == quota:
                 return
             quota = raised
 
-    def _next(self, name: str, drawn: int, passed: int, usable: int) -> int:
-        rules = self.rules
-        if name in self.solved or (self.of_base and is_solved(passed, drawn, rules)):
+    def _next(self, name: str, drawn: int, outcomes: Counter[Outcome], usable: int) -> int:
+        rules, passed, scored = self.rules, outcomes[Outcome.ACCEPTED], drawn - outcomes[Outcome.JUDGE_ERROR]
+        if name in self.solved or (self.of_base and is_solved(passed, scored, rules)):
             return drawn
-        if self.of_base and passed / drawn > rules.solved_above and rules.solved_samples <= self.most:
+        if self.of_base and passed / drawn > rules.solved_above and drawn < rules.solved_samples <= self.most:
             return rules.solved_samples  # finding out that it is solved anyway costs less than training on it
 
         # Each round computes the prompt again. So draw as many as the yield so far suggests, and not one by one.

@@ -12,12 +12,13 @@ import pytest
 from halo_forge.runs.child import call_in_child
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import read_samples_file
-from halo_forge.training.rounds import Rounds
+from halo_forge.training.rounds import Rounds, draw
 from halo_forge.training.select import SelectionRules, samples_to_show_solved, select
 from halo_forge.training.summary import cycle_figures
 from halo_forge.types import FinishReason
 from halo_forge.types.events import ignore
 from support.rafting import candidate
+from support.running import problem, write_lines
 
 # What each sample prints. 1 is right.
 ANSWERS = {"easy": "11111111", "late": "00100000", "never": "00000000", "full": "00000000", "solved": "11111111"}
@@ -52,6 +53,18 @@ def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
     result.write_text(json.dumps(stored))
     assert "do not include a remote server" in cycle_figures(result, [1])["hardware"]["notes"][-1]
     assert cycle_figures(result, [1])["outcomes"] == {"accepted": 2, "wrong_answer": 5, "judge_error": 1}
+
+
+@pytest.mark.slow
+def test_a_sample_without_a_verdict_does_not_show_that_a_problem_is_solved(tmp_path: Path) -> None:
+    right = {"problem_id": "a", "text": "echo ok"}
+    write_lines(f"{tmp_path}/p", [problem("a")])
+    write_lines(f"{tmp_path}/m", [right, right, right, right | {"finish_reason": "error"}, right])
+    spec = RunSpec(model=f"scripted:{tmp_path}/m", prompts=tmp_path / "p", samples=2, output=tmp_path / "r.json")
+    rules = SelectionRules(per_problem=2, solved_above=0.7, solved_samples=4)
+
+    draw((spec, Rounds(rules, 5, {"a": set()}, set(), of_base=True)), ignore, threading.Event())
+    assert len(list(read_samples_file(tmp_path / "r.samples.jsonl"))) == 5
 
 
 @pytest.mark.parametrize(("drawn", "kept"), [(1, 1), (3, 3), (4, 0), (8, 0)])
