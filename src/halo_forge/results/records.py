@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from dataclasses import fields
 from enum import Enum
@@ -27,6 +28,8 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
         result = result.model_copy(update={"later_tries": {}, "run": result.run | {"tries": 1}})
     evidence = evidence_of(result, max_chars=sys.maxsize)
     if evidence.gaps:
+        if result.unfinished is None and not os.path.exists(result.path):
+            raise ResultFileError(f"{quote_path(result.path)} is not found; if you have changed directory, go back")
         advice = "For records, copy all files of the run, or run it again"
         raise ResultFileError(f"{quote_path(result.path)}: {evidence.gaps[0]} {advice}")
 

@@ -142,6 +142,14 @@ def test_a_single_problem_whose_samples_differ_is_named_in_the_singular(result: 
     assert evidence_of(other).gaps[0].endswith("the counts of 1 of 1 problem differ.")
 
 
+def test_a_relative_path_is_blamed_after_a_change_of_directory(result: Result, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(Path(result.path).parent)
+    (relative,) = load_results(["x.json"]).results
+    monkeypatch.chdir("..")
+    with pytest.raises(ResultFileError, match="if you have changed directory"):
+        relative.records()
+
+
 def test_a_missing_file_of_problems_is_named(result: Result, tmp_path: Path) -> None:
     (tmp_path / "x.problems.jsonl").unlink()
     with pytest.raises(ResultFileError, match=r"there is no x\.problems\.jsonl"):
