@@ -192,7 +192,8 @@ def _has_sample_lines(path: str) -> bool:
 
 def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
-    files = [entry for entry in _current_entries(Path(path)) if not entry.is_dir()]
+    # On other file systems, macOS adds "._x.json" with the attributes of "x.json". Such files would look like a run.
+    files = [entry for entry in _current_entries(Path(path)) if not (entry.is_dir() or entry.name.startswith("._"))]
     results = [str(file) for file in files if _may_be_result(file)]
     runs = (files_of_run(file) for file in files if file.name.endswith(_RUN_JSON))
     without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())

@@ -148,6 +148,13 @@ def test_a_backup_is_only_read_if_it_is_named(tmp_path: Path) -> None:
     assert load(tmp_path / "raft.old-1") == ["earlier", "earlier_too"]
 
 
+def test_the_attribute_files_of_macos_are_no_run(tmp_path: Path) -> None:
+    write_result(tmp_path / "a.json", PAIRS)
+    for name in ("._a.json", "._a.run.json", "._a.samples.jsonl"):
+        (tmp_path / name).write_bytes(b"\0\5\26\7\0\2\0\0Mac OS X")
+    assert load(tmp_path) == ["a"]
+
+
 def test_the_file_of_evalplus_is_no_result(tmp_path: Path) -> None:
     write_result(tmp_path / "a.json", PAIRS)
     other = tmp_path / "samples_eval_results.json"
