@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -132,3 +133,13 @@ def test_other_settings_are_refused_before_the_trial(
     with pytest.raises(UserError, match="max_tokens: 512 there, 9 now"):
         run_raft(request(tmp_path / "out", max_tokens=9))
     assert "trial" not in slow
+
+
+@pytest.mark.parametrize("option", ["prompts", "train_prompts", "also_test"])
+def test_problems_from_a_pipe_are_refused_at_once(tmp_path: Path, slow: list[str], option: str) -> None:
+    reader, writer = os.pipe()
+    os.close(writer)
+    pipe = f"/dev/fd/{reader}"
+    with open(reader), pytest.raises(UserError, match="can't be a pipe"):
+        run_raft(request(tmp_path, **{option: [pipe] if option == "also_test" else pipe}))
+    assert slow == []

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, UserError, pluralise
+from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, UserError, pluralise, quote_path
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.preview import missing_download
@@ -35,6 +35,7 @@ from halo_forge.runs.outputs import check_writable, page_output, path_of, safe_n
 from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
+from halo_forge.store.files import is_regular_file
 from halo_forge.store.ownership import check_movable, declare
 from halo_forge.training.done_marker import refuse_if_locked
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
@@ -165,6 +166,10 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
 
 def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> _Problems:
     """The run's problems, after checking their judges, the training packages, and the teacher's options."""
+    further_sets = (spec.train_prompts, *spec.also_test) if isinstance(spec, FullSpec) else ()
+    for file in map(str, filter(None, (spec.prompts, *further_sets))):
+        if os.path.exists(file) and not (os.path.isdir(file) or is_regular_file(Path(file))):
+            raise UserError(f"each phase reads {quote_path(file)} again, so it can't be a pipe; give a regular file")
     problems = _choose_problems(spec, listener)
     check_only = dry_run or bool(missing_packages())  # skip the slow set-up if training can't run anyway
     for problem_set in problems.sets:  # check now: a stored run's judging settings can't be corrected later
