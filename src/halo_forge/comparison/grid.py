@@ -108,25 +108,26 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     the names of the result files or of their folders instead, if that gives fewer rows.
     """
     results = [result for group in groups for result in group]
+    runs = {result.path: result_of_run(result) for result in results}
 
     def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
     def mixes_models(names: dict[str, str]) -> bool:  # only a result of `score` may have another name than its model
-        rows = {(names[result.path], result.model) for result in results if "sampling" in result.run}
+        rows = {(names[path], run.model) for path, run in runs.items() if "sampling" in run.run}
         return len(dict(rows)) < len(rows)
 
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
+    of_runs = {path: quote_path(run.model or stem(path)) for path, run in runs.items()}
     files = {result.path: quote_path(stem(result.path)) for result in results}
     folders = {result.path: quote_path(_folder(result)) for result in results}
     places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
-    sampled = {result.path: models[result.path] for result in results if "sampling" in result.run}
+    sampled = {path: of_runs[path] for path, run in runs.items() if "sampling" in run.run}
     places = [*(names | sampled for names in places), *places]  # a run keeps its model's name, unless that adds rows
     disambiguated = dict(models)  # a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
-    of_runs = {result.path: quote_path(result_of_run(result).model or stem(result.path)) for result in results}
     candidates = filter(tells_results_apart, [models, *places, disambiguated, of_runs])
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)

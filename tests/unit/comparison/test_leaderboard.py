@@ -199,6 +199,17 @@ def test_files_of_samples_get_their_names_from_the_results_beside_them(tmp_path:
     assert (board.models, list(board.benchmarks)) == (("a", "b"), ["x", "y"])
 
 
+def test_a_folder_with_the_samples_of_two_models_is_not_one_row(tmp_path: Path) -> None:
+    for folder, model, benchmark in ("1ax", "1by", "2bx", "2ay"):
+        settings = {"run.model": {"name": model}, "run.problems": {"name": benchmark}}
+        path = write_result(tmp_path / folder / f"{model}-{benchmark}.json", [(1, 1)], **settings)
+        line = json.loads(judged_line(0)) | {"problem_id": benchmark}
+        path.with_suffix(".samples.jsonl").write_text(json.dumps(line))
+    board = compare(sorted(tmp_path.glob("*/*.samples.jsonl")))
+    assert isinstance(board, Leaderboard)
+    assert board.models == ("a", "b")
+
+
 def test_files_of_samples_on_other_problems_with_the_same_ids_are_not_comparable(tmp_path: Path) -> None:
     for model in "ab":
         write_result(tmp_path / f"{model}.json", [(1, 1)], **{"problems.p0.hash": model})
