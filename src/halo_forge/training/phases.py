@@ -41,6 +41,7 @@ from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, memory_advice
+from halo_forge.training.merged import was_dropped_since
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher, teacher_errors
@@ -250,6 +251,8 @@ class PhaseRunner:
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if model == self.plan.base:  # a run that was started before keeps its name
             settings["model_name"] = started["model"]["name"] if started else self.base_name
+        elif started and not for_training and self.as_gguf is None and was_dropped_since(started, model):
+            settings["fresh"] = True
         if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:

@@ -25,7 +25,7 @@ from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.store.ownership import declare
-from halo_forge.training import phases
+from halo_forge.training import merged, phases
 from halo_forge.training.conversations import Encoded
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
@@ -299,6 +299,23 @@ def test_a_model_that_has_lost_the_copy_of_its_adapter_gets_another_before_its_t
     (model.root / NAME).write_text('{"files": {}}')  # after --keep-merged chosen, it does not list final_model
     train(1)
     assert [file.name for file in model.final_model.iterdir()] == ["adapter_config.json"]
+
+
+@pytest.mark.parametrize(
+    ("file", "sampled", "starts_over"),
+    [("adapter_config.json", "merged", True), ("adapter_config.json", "now", False), ("config.json", "other", False)],
+)
+def test_an_incomplete_test_starts_over_only_if_its_merged_weights_were_dropped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, sampled: str, starts_over: bool
+) -> None:
+    specs, cycle = executed(monkeypatch, missing=0), RunPaths(tmp_path).cycle(1)
+    monkeypatch.setattr(merged, "resolve", lambda _: SimpleNamespace(sha256=lambda: "now"))
+    cycle.final_model.mkdir(parents=True)
+    (cycle.final_model / file).write_text("{}")
+    RunFiles.of(cycle.dev).run.write_text(json.dumps({"model": {"sha256": sampled}}))
+    RunFiles.of(cycle.dev).samples.write_text("{}\n")
+    runner(PLAN, tmp_path).sample(cycle.final_model, "train", Path("ids"), Sampling(1, 0.8), 7, cycle.dev)
+    assert [spec.fresh for spec in specs] == [starts_over]
 
 
 def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path) -> None:
