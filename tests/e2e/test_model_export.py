@@ -208,6 +208,16 @@ def test_a_folder_with_other_files_is_refused(model: Path) -> None:
         export(model, model, quantization="f16")
 
 
+@pytest.mark.parametrize(("model_folder", "output"), [("models/sft", "models/sft-gguf"), ("sft", "models/sft")])
+def test_the_default_folder_of_gguf_is_not_the_model(
+    model: Path, made: ModelExport, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, model_folder: str, output: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(model, model_folder)
+    spec = ModelExportSpec(model=model_folder, gguf=shutil.copy(made.gguf, "sft.gguf"))
+    assert export_model(spec, None, print, threading.Event()).modelfile == Path(output, "Modelfile")
+
+
 def test_gguf_with_the_folders_own_file_gets_advice_that_works(model: Path, made: ModelExport, tmp_path: Path) -> None:
     copy = shutil.copytree(made.gguf.parent, tmp_path / "copy")
     with pytest.raises(UserError, match="repeat the command that made it, without --gguf"):

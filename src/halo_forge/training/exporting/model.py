@@ -110,6 +110,8 @@ def export_model(
     tools = LlamaCppTools(None if spec.llama_cpp is None else Path(spec.llama_cpp), cancel)
     name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
     folder = Path("models", name) if spec.output is None else Path(spec.output)
+    if spec.output is None and spec.gguf is not None and _whole_folder(folder).obstacle():  # often the model itself
+        folder = Path("models", f"{name}-gguf")
     gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)  # --gguf names an existing file
     needs_conversion = spec.gguf is None and (spec.fresh or not _is_complete(gguf))
     if needs_conversion and needs_quantizer(quantization, imatrix):
@@ -205,12 +207,15 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
     ]
 
 
+def _whole_folder(folder: Path) -> Output:
+    return Output(folder, lambda _: (folder / _RECORD).exists() or os.listdir(folder) == ["run.lock"], is_folder=True)
+
+
 def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
     """Lock the folder for this export. Its `outputs` are set aside if `fresh`, or have to be of the same export."""
     check_writable(folder, f"--output {folder}")
     record = folder / _RECORD
-    whole_folder = Output(folder, lambda _: record.exists() or os.listdir(folder) == ["run.lock"], is_folder=True)
-    declare(reads=[], writes=[whole_folder])
+    declare(reads=[], writes=[_whole_folder(folder)])
     done_marker.lock_directory(folder)
     set_aside_from(folder, outputs if fresh else [])
     # A failed export leaves only its record, which must not stop the corrected command.
