@@ -82,3 +82,17 @@ def test_a_stopped_audit_is_not_resumed_with_fresh(
     with pytest.raises(Cancelled):
         data_check.check_set(CheckOptions(problem_set="p.jsonl", fresh=True, workers=1))
     assert "without --fresh" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("name", "advised"),
+    [("Sft_1.5-F16", "sft_1.5-f16"), ("modèle", "mod-le"), ("模型", "run"), (f"x-{'a' * 75}-F16", f"{'a' * 75}-f16")],
+)
+def test_the_advised_name_is_one_that_ollama_accepts(
+    name: str, advised: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (gguf := Path("m.gguf")).touch()
+    export = ModelExport(name, gguf, PromptComparison((), (), ""), Path("Modelfile"))
+    monkeypatch.setattr(models_export, "export_model", lambda *arguments: export)
+    models_export.run_export(ModelExportOptions(model="m"))
+    assert f"ollama create {advised} -f" in capsys.readouterr().out

@@ -47,7 +47,7 @@ def run_export(options: ModelExportOptions) -> int:
     console.print(f"file     {export.gguf} ({file_size(export.gguf) / 1e6:,.0f} MB)", soft_wrap=True)
     console.print(f"next     llama-server -m {shlex.quote(str(export.gguf))}", soft_wrap=True)
     console.print(
-        f"next     ollama create {export.name.lower()} -f {shlex.quote(str(export.modelfile))}", soft_wrap=True
+        f"next     ollama create {export.ollama_name} -f {shlex.quote(str(export.modelfile))}", soft_wrap=True
     )
     return 0 if export.decision is None else export.decision.outcome.exit_status
 

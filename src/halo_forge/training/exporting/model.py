@@ -6,6 +6,7 @@ The output folder records the inputs of the file, so repeating the command skips
 from __future__ import annotations
 
 import os
+import re
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -53,6 +54,7 @@ from halo_forge.types.events import Listener, Note, ignore, waiting
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
+_MAX_OLLAMA_NAME = 80
 _FILES = "files"  # the record's key for the names of the converted files
 
 
@@ -82,7 +84,7 @@ class ModelExport:
     """What ``models export`` wrote and found.
 
     Attributes:
-        name: a name for the model in Ollama.
+        name: the file's name, without its extension.
         modelfile: ``None`` if the file differs from the model, so that nobody should run it.
         decision: the outcome of the check; ``None`` if none was asked for, or if the prompts differ already.
     """
@@ -92,6 +94,11 @@ class ModelExport:
     comparison: PromptComparison
     modelfile: Path | None = None
     decision: Decision | None = None
+
+    @property
+    def ollama_name(self) -> str:
+        """A name that Ollama accepts. A long name keeps its end, which has the quantization."""
+        return safe_name(re.sub(r"[^a-z0-9_.-]", "-", self.name.lower())[-_MAX_OLLAMA_NAME:])
 
 
 def export_model(
