@@ -48,6 +48,12 @@ def _model_of_run(samples: Path) -> str | None:
     return None
 
 
+def _is_run_of(result: Path, samples_name: str) -> bool:
+    with contextlib.suppress(OSError, ValueError):
+        return as_object(read_document(RunFiles.of(result).run).get("samples_file")).get("name") == samples_name
+    return False
+
+
 class FromFile:
     """The source of a run's samples when they are read from a file or folder and not generated."""
 
@@ -58,6 +64,8 @@ class FromFile:
         self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
+        if not _is_run_of(self.output, self._name):  # earlier releases left the name of "." out of the result's
+            self.output = result_file(spec.output, chosen.run_name(stem(self._name)))
         self._files = RunFiles.of(self.output)
         stored = {} if spec.fresh else started_run(self._files)
         self._stored_file = as_object(stored.get("samples_file"))

@@ -150,6 +150,15 @@ def test_a_change_is_found_after_a_session_that_left_its_problem_out() -> None:
     assert refusal(run, samples_file="s.jsonl") == other_run("samples_file: sample 1 of 'b' has changed")
 
 
+def test_a_folder_given_with_a_dot_names_its_result_unless_its_run_is_stored_without_the_name() -> None:
+    for name in "st":
+        Path(name, "a").mkdir(parents=True)
+        Path(name, "a/0.sh").write_text("echo ok")
+    run(samples_file="s/.", output="results/p.json")
+    paths = [run(samples_file=f"{name}/.", output=None)[0].path for name in "st"]
+    assert paths == ["results/p.json", "results/t-p.json"]
+
+
 def test_the_current_folder_is_scored_under_its_own_name(monkeypatch: pytest.MonkeyPatch) -> None:
     Path("s/a").mkdir(parents=True)
     Path("s/a/0.sh").write_text("echo ok")
