@@ -127,6 +127,8 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
     files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
+        if (ids := with_stored_ids(result).problems) and problem_id not in ids:
+            raise _NoSuchProblem(result, problem_id, list(ids))
         raise ResultFileError(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
     problems = stored_problems(files)
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)

@@ -18,7 +18,7 @@ from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
 from halo_forge.results.companion_files import stored_outlines
-from halo_forge.results.inspecting import overview_of, samples_of
+from halo_forge.results.inspecting import overview_of, samples_in, samples_of
 from halo_forge.results.schema import AgentCount, LaterTry, ProblemCount, Result, RunState, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
@@ -120,6 +120,13 @@ def test_a_problem_is_shown_from_those_results_of_a_folder_that_have_it(
     for name in "qr":  # whichever result comes first
         with pytest.raises(UserError, match=f"did you mean '{name}'"):
             report_results(ReportOptions(results=[str(tmp_path)], show=name.upper()))
+
+
+def test_a_result_needs_no_samples_if_it_lacks_the_shown_problem(result: Result, tmp_path: Path) -> None:
+    copied = Result(pass_at_k={}, problems={"r": ProblemCount(n=1, c=0)}, path=str(tmp_path / "copied.json"))
+    assert [shown.path for shown, _ in samples_in([copied, result], "q")] == [result.path]
+    with pytest.raises(ResultFileError, match="no samples"):
+        samples_in([copied, result], "r")
 
 
 def test_showing_a_problem_of_no_result_is_an_error(result: Result, tmp_path: Path) -> None:
