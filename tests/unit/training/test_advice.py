@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -18,7 +19,7 @@ from halo_forge.training.select import SelectionRules, TrainingCandidate, select
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher
 from halo_forge.training.trial import check_enough_steps
-from halo_forge.types import FinishReason, Outcome
+from halo_forge.types import FinishReason, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
 from halo_forge.types.events import Note
 from support.rafting import ACCEPTED, WRONG, candidate
@@ -30,10 +31,16 @@ def drawn(problems: int, outcome: Outcome, finish: FinishReason = FinishReason.S
     return [candidate(f"p{n}", index, outcome, finish=finish) for n in range(problems) for index in range(4)]
 
 
-def advice(candidates: list[TrainingCandidate], rules: SelectionRules, plan: Plan = PLAN) -> str:
+def advice(
+    candidates: list[TrainingCandidate],
+    rules: SelectionRules,
+    plan: Plan = PLAN,
+    own_temperatures: Sequence[float | None] = (None,),
+) -> str:
     selected_with = partial(select, candidates, lambda one: one.sample.text)
     assert not selected_with(rules).kept
-    return why_nothing_was_kept(replace(plan, rules=rules), candidates, selected_with)
+    problems = [Problem("p", "", Language.BASH, sampling=SamplingOverrides(temperature=t)) for t in own_temperatures]
+    return why_nothing_was_kept(replace(plan, rules=rules), candidates, selected_with, problems)
 
 
 @pytest.mark.parametrize("problems", [1, 5])
@@ -69,6 +76,12 @@ def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidat
 def test_a_teacher_that_was_cut_off_is_advised_its_own_limit() -> None:
     said = advice(drawn(3, ACCEPTED, FinishReason.LENGTH), SelectionRules(), replace(PLAN, teacher=Teacher("big")))
     assert said.endswith("a higher --teacher-option max-tokens (or max_tokens, if a problem has its own)")
+
+
+def test_more_samples_are_not_advised_if_every_problem_has_temperature_0() -> None:
+    failed = drawn(3, Outcome.COMPILE_ERROR)
+    assert advice(failed, SelectionRules(), PLAN, [0, 0]).endswith("or a temperature above 0 in the problems")
+    assert advice(failed, SelectionRules(), PLAN, [0, None]).endswith("or more --train-samples")
 
 
 def test_greedy_sampling_is_advised_a_temperature_instead_of_more_samples() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from halo_forge.errors import pluralise
@@ -10,7 +10,7 @@ from halo_forge.results.raft_run import Dropped, shown_reasons
 from halo_forge.training.enums import Keep, References
 from halo_forge.training.plan import Plan
 from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection
-from halo_forge.types import FinishReason, JSONObject, Sample
+from halo_forge.types import FinishReason, JSONObject, Problem, Sample
 from halo_forge.types.episode import Ending
 from halo_forge.types.events import Listener, Note
 
@@ -31,7 +31,10 @@ def report_kept(selection: JSONObject, cycle: int, listener: Listener) -> None:
 
 
 def why_nothing_was_kept(
-    plan: Plan, candidates: Sequence[TrainingCandidate], select_with: Callable[[SelectionRules], TrainingSelection]
+    plan: Plan,
+    candidates: Sequence[TrainingCandidate],
+    select_with: Callable[[SelectionRules], TrainingSelection],
+    problems: Iterable[Problem],
 ) -> str:
     """The message for a selection that is empty under the plan's rules."""
     dropped = select_with(plan.rules).dropped
@@ -59,6 +62,8 @@ def why_nothing_was_kept(
         sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
         temperature = "--train-temperature" if plan.teacher is None else "--teacher-option temperature"
         more_answers = f"a {temperature} above 0" if sampling.temperature == 0 else "more --train-samples"
+        if {problem.sampling.temperature for problem in problems} == {0}:  # which overrides the option
+            more_answers = "a temperature above 0 in the problems"
         return f"{message}; start over (--fresh) with easier problems, {teacher}, or {more_answers}"
     return message
 

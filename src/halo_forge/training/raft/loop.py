@@ -90,7 +90,8 @@ class Cycles:
         if not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not _kept_count(cycle_paths):
-            raise TrainingError(why_nothing_was_kept(self.plan, self.candidates(number), partial(self._select, number)))
+            candidates, select_with = self.candidates(number), partial(self._select, number)
+            raise TrainingError(why_nothing_was_kept(self.plan, candidates, select_with, self.problems.values()))
         self._advise_references(number)
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
 
