@@ -197,8 +197,10 @@ def summarize_hardware(
     if energy_wh is not None:
         wh_per_solved = energy_wh / solved if solved else "no problem was solved"
         tokens_per_wh = (tokens or 0) / energy_wh if energy_wh else "too little energy to be measured"
-    if tokens is None or not spans.generation:
+    if tokens is None:
         tokens_per_wh = "no tokens were counted in this run"
+    elif not spans.generation:
+        tokens_per_wh = "the samples were not generated in this run"
     return Hardware(
         **dict(total),
         phases=phases,

@@ -51,7 +51,8 @@ def test_the_published_keys_and_what_follows_from_them() -> None:
     assert found.system_peak_memory_gb == 2
     scored = hardware(session, spans=PhaseSpans({}, {0: (BEGAN, BEGAN + 100)}))
     assert (scored.wh_per_solved, scored.tokens_per_wh) == (pytest.approx(0.5), None)
-    assert scored.reasons["tokens_per_wh"] == "no tokens were counted in this run"
+    assert scored.reasons["tokens_per_wh"] == "the samples were not generated in this run"
+    assert hardware(session, tokens=None).reasons["tokens_per_wh"] == "no tokens were counted in this run"
 
 
 def test_every_null_has_its_reason() -> None:
