@@ -6,6 +6,7 @@ The output folder records the inputs of the file, so repeating the command skips
 from __future__ import annotations
 
 import os
+import re
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -53,6 +54,7 @@ from halo_forge.types.events import Listener, Note, ignore, waiting
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
+_MAX_OLLAMA_NAME = 80
 _FILES = "files"  # the record's key for the names of the converted files
 
 
@@ -82,7 +84,7 @@ class ModelExport:
     """What ``models export`` wrote and found.
 
     Attributes:
-        name: a name for the model in Ollama.
+        name: the file's name, without its extension.
         modelfile: ``None`` if the file differs from the model, so that nobody should run it.
         decision: the outcome of the check; ``None`` if none was asked for, or if the prompts differ already.
     """
@@ -92,6 +94,11 @@ class ModelExport:
     comparison: PromptComparison
     modelfile: Path | None = None
     decision: Decision | None = None
+
+    @property
+    def ollama_name(self) -> str:
+        """A name that Ollama accepts. A long name keeps its end, which has the quantization."""
+        return safe_name(re.sub(r"[^a-z0-9_.-]", "-", self.name.lower())[-_MAX_OLLAMA_NAME:])
 
 
 def export_model(
@@ -110,6 +117,8 @@ def export_model(
     tools = LlamaCppTools(None if spec.llama_cpp is None else Path(spec.llama_cpp), cancel)
     name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
     folder = Path("models", name) if spec.output is None else Path(spec.output)
+    if spec.output is None and spec.gguf is not None and _whole_folder(folder).obstacle():  # often the model itself
+        folder = Path("models", f"{name}-gguf")
     gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)  # --gguf names an existing file
     needs_conversion = spec.gguf is None and (spec.fresh or not _is_complete(gguf))
     if needs_conversion and needs_quantizer(quantization, imatrix):
@@ -205,12 +214,15 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
     ]
 
 
+def _whole_folder(folder: Path) -> Output:
+    return Output(folder, lambda _: (folder / _RECORD).exists() or os.listdir(folder) == ["run.lock"], is_folder=True)
+
+
 def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
     """Lock the folder for this export. Its `outputs` are set aside if `fresh`, or have to be of the same export."""
     check_writable(folder, f"--output {folder}")
     record = folder / _RECORD
-    whole_folder = Output(folder, lambda _: record.exists() or os.listdir(folder) == ["run.lock"], is_folder=True)
-    declare(reads=[], writes=[whole_folder])
+    declare(reads=[], writes=[_whole_folder(folder)])
     done_marker.lock_directory(folder)
     set_aside_from(folder, outputs if fresh else [])
     # A failed export leaves only its record, which must not stop the corrected command.
