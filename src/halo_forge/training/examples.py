@@ -124,7 +124,7 @@ def split_thinking(sample: Sample) -> tuple[str, str]:
 
     answer = (answer or "").lstrip("\n")
     # The answer also has any text that precedes the thinking.
-    introduction = "" if text.endswith(answer) else os.path.commonprefix([text, answer])  # noqa: RUF071
+    introduction = "" if text.endswith(answer) else os.path.commonprefix([text.lstrip("\n"), answer])  # noqa: RUF071
     before = text.removesuffix(answer.removeprefix(introduction))
     closed = (marks for marks in thinking.MARKS if marks.end in before)  # a template may have written the opening tag
     marks = thinking.marks_of(text) or next(closed, thinking.THINK)

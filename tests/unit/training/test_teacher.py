@@ -132,3 +132,8 @@ def test_a_thought_is_not_joined_to_a_tag_that_ends_with_a_word() -> None:
 def test_the_thinking_after_an_introduction_does_not_take_in_the_answer() -> None:
     program = "```python\nprint('</think>')\n```"
     assert split_thinking(Sample("p", 0, f"Sure.\n<think>Hm.</think>\n{program}")) == ("Hm.", f"Sure.\n{program}")
+
+
+def test_a_line_break_before_an_introduction_does_not_move_code_into_the_thinking() -> None:
+    program = '```python\ntag = "</think>"\n```'
+    assert split_thinking(Sample("p", 0, f"\nSure.\n<think>Hm.</think>\n{program}")) == ("Hm.", f"Sure.\n{program}")
