@@ -188,7 +188,11 @@ def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
     """Whether a sample failed because the model thought, and never answered."""
     has_other_cause = sample.finish_reason in (FinishReason.CONTEXT, FinishReason.FILTERED)
     has_no_answer = sample.episode is None and verdict.outcome is Outcome.NO_CODE
-    return has_no_answer and not has_other_cause and is_only_reasoning(sample.text)
+    if not has_no_answer or has_other_cause:
+        return False
+    is_blank_after_thinking = bool(sample.text.strip()) and not (strip_reasoning(sample.text) or "").strip()
+    is_cut = sample.finish_reason is FinishReason.LENGTH  # after the thinking, that is the limit of the answer
+    return is_only_reasoning(sample.text) or (is_blank_after_thinking and not is_cut)
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

@@ -710,3 +710,11 @@ def test_an_edit_of_a_projects_file_in_a_second_language_is_no_other_language() 
     problem = replace(PROBLEMS[0], cases=(), project=Project(Tree(), ("a.cpp", "b.js"), "true"))
     found = result([judged(problem, 0, Outcome.COMPILE_ERROR, text="b.js\n```javascript\nx = (\n```")], [problem])
     assert "other_language" not in [caveat.kind for caveat in found.caveats]
+
+
+@pytest.mark.parametrize(("finish", "kind"), [(FinishReason.STOP, "only_reasoning"), (FinishReason.LENGTH, "cut_off")])
+def test_finished_thinking_without_an_answer_is_only_reasoning_unless_it_is_cut(
+    finish: FinishReason, kind: str
+) -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="<think>hm</think>\n", finish_reason=finish)
+    assert kinds(result(samples, temperature=0)) == [(kind, 10, 20)]
