@@ -718,3 +718,9 @@ def test_finished_thinking_without_an_answer_is_only_reasoning_unless_it_is_cut(
 ) -> None:
     samples = all_right(outcome=Outcome.NO_CODE, text="<think>hm</think>\n", finish_reason=finish)
     assert kinds(result(samples, temperature=0)) == [(kind, 10, 20)]
+
+
+def test_no_higher_token_limit_is_advised_for_a_file_whose_samples_did_not_reach_it() -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.STOP)
+    (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), RUN, 20).caveats
+    assert caveat.advice.startswith("none reached the token limit, so see whether a stop sequence")
