@@ -26,6 +26,7 @@ from halo_forge.results.vacuous_tests import has_vacuous_test
 from halo_forge.types import Anomaly, Caveat, Feedback, JSONObject, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
+from halo_forge.types.project import NO_CHANGE
 from halo_forge.verifiers.python.processes import runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
@@ -509,6 +510,8 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
     causes = [caveat for check in kinds for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
+    if failure is not None and failure.reason == NO_CHANGE:  # an early ending explains only this reason
+        causes += _episodes_cut_short(run)
     if failure is not None and sum(cause.samples or 0 for cause in causes) < failure.samples:
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "

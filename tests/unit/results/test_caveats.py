@@ -724,3 +724,9 @@ def test_no_higher_token_limit_is_advised_for_a_file_whose_samples_did_not_reach
     samples = all_right(outcome=Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.STOP)
     (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), RUN, 20).caveats
     assert caveat.advice.startswith("none reached the token limit, so see whether a stop sequence")
+
+
+def test_the_step_limit_explains_that_no_episode_changed_a_file() -> None:
+    episode = Episode(AgentFormat.TEXT, "", "", (Step("ls"),), Ending.STEP_LIMIT)
+    samples = [judged(problem, 0, Outcome.NO_CODE, text="", episode=episode) for problem in PROBLEMS]
+    assert kinds(result(samples)) == [("agent_step_limit", None, 10)]
