@@ -29,6 +29,7 @@ _MISSING_MODULE = re.compile(
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports
     re.MULTILINE,
 )
+_NEW_TRACEBACK = re.compile(r"(?<!:\n\n)^Traceback \(", re.MULTILINE)  # one that is not chained to the one before it
 # How the linkers of C and C++, the compilers of Rust, Go and C#, and Java's launcher report a missing main function.
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
@@ -161,7 +162,7 @@ class Symptoms:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
             self.filtered.add(sample)
-        elif may_need_package and (match := _MISSING_MODULE.search(verdict.detail)):
+        elif may_need_package and (match := _MISSING_MODULE.search(_NEW_TRACEBACK.split(verdict.detail)[-1])):
             self.missing_modules[match[1] or match[2]].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help

@@ -730,3 +730,10 @@ def test_the_step_limit_explains_that_no_episode_changed_a_file() -> None:
     episode = Episode(AgentFormat.TEXT, "", "", (Step("ls"),), Ending.STEP_LIMIT)
     samples = [judged(problem, 0, Outcome.NO_CODE, text="", episode=episode) for problem in PROBLEMS]
     assert kinds(result(samples)) == [("agent_step_limit", None, 10)]
+
+
+@pytest.mark.parametrize(("link", "modules"), [("", {}), ("\n… another exception occurred:\n\n", {"scipy": 1})])
+def test_a_failed_import_that_was_only_printed_is_no_missing_package(link: str, modules: dict[str, int]) -> None:
+    start = "Traceback (most recent call last):\n"
+    detail = f"exit status 1\n{start}ModuleNotFoundError: No module named 'scipy'\n{link}{start}KeyError: 1"
+    assert result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)]).missing_modules == modules
