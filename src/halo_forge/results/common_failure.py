@@ -137,7 +137,7 @@ def first_reason(detail: str) -> str:
 
 
 def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
-    if line.startswith("ModuleNotFoundError") and may_lack_package(problem, line):
+    if line.startswith("ModuleNotFoundError") and "is not a package" not in line and may_lack_package(problem, line):
         return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
     if outcome is not Outcome.COMPILE_ERROR:
         return "check that the prompt asks for what the tests call and a sandbox allows (docs/reference/sandbox.md)"

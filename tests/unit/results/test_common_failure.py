@@ -283,3 +283,9 @@ def test_a_name_without_quotes_is_ignored_although_it_is_no_entry_point(outcome:
 
 def test_another_environment_may_have_the_missing_part_of_a_package() -> None:
     assert "--python" in str(found(RUNTIME, "ModuleNotFoundError: No module named 'sklearn.cross_validation'"))
+
+
+def test_no_environment_is_advised_for_a_part_of_a_module_that_is_no_package() -> None:
+    failure = found(RUNTIME, "ModuleNotFoundError: No module named 'os.nothing'; 'os' is not a package")
+    assert failure is not None
+    assert "--python" not in failure.advice
