@@ -83,7 +83,8 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     if "caveats" in result.model_fields_set:
         return result.caveats
     tokens = result.tokens
-    symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=tokens.truncated > 0)
+    may_be_cut = tokens.truncated > 0 or not has_sampling_options(result.run)  # a file need not say how a sample ended
+    symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=may_be_cut)
     return tuple(_all_caveats(_JudgedRun(result, (), symptoms), result.warnings))
 
 

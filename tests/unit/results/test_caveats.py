@@ -737,3 +737,8 @@ def test_a_failed_import_that_was_only_printed_is_no_missing_package(link: str, 
     start = "Traceback (most recent call last):\n"
     detail = f"exit status 1\n{start}ModuleNotFoundError: No module named 'scipy'\n{link}{start}KeyError: 1"
     assert result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)]).missing_modules == modules
+
+
+def test_the_thinking_in_an_older_result_of_a_file_may_have_been_cut() -> None:
+    stored = {"pass_at_k": {}, "tokens": {"thinking_cut": 1}, "run": RUN}
+    assert caveats_of(Result.model_validate(stored))[0].advice == "sample them again with a higher token limit"
