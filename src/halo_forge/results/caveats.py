@@ -26,6 +26,7 @@ from halo_forge.results.vacuous_tests import has_vacuous_test
 from halo_forge.types import Anomaly, Caveat, Feedback, JSONObject, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
+from halo_forge.types.project import NO_CHANGE
 from halo_forge.verifiers.python.processes import runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
@@ -82,7 +83,8 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     if "caveats" in result.model_fields_set:
         return result.caveats
     tokens = result.tokens
-    symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=tokens.truncated > 0)
+    may_be_cut = tokens.truncated > 0 or not has_sampling_options(result.run)  # a file need not say how a sample ended
+    symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=may_be_cut)
     return tuple(_all_caveats(_JudgedRun(result, (), symptoms), result.warnings))
 
 
@@ -509,6 +511,8 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
     causes = [caveat for check in kinds for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
+    if failure is not None and failure.reason == NO_CHANGE:  # an early ending explains only this reason
+        causes += _episodes_cut_short(run)
     if failure is not None and sum(cause.samples or 0 for cause in causes) < failure.samples:
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
@@ -559,10 +563,11 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
 
 def _more_tokens_advice(run: _JudgedRun, ids: Container[str], *, is_for_thinking: bool = False) -> str:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
+    if is_for_thinking and not run.symptoms.may_have_cut_thinking:
+        stop = "--stop" if has_sampling_options(run.result.run) else "a stop sequence"
+        return f"none reached the token limit, so see whether {stop} or the model itself ended them"
     if not has_sampling_options(run.result.run):
         return "sample them again with a higher token limit"
-    if is_for_thinking and not run.symptoms.may_have_cut_thinking:
-        return "none reached the token limit, so see whether --stop or the model itself ended them"
     if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
         return MORE_THINKING_ADVICE
     has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in ids}

@@ -29,6 +29,7 @@ _MISSING_MODULE = re.compile(
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports
     re.MULTILINE,
 )
+_NEW_TRACEBACK = re.compile(r"(?<!:\n\n)^Traceback \(", re.MULTILINE)  # one that is not chained to the one before it
 # How the linkers of C and C++, the compilers of Rust, Go and C#, and Java's launcher report a missing main function.
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
@@ -161,7 +162,7 @@ class Symptoms:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
             self.filtered.add(sample)
-        elif may_need_package and (match := _MISSING_MODULE.search(verdict.detail)):
+        elif may_need_package and (match := _MISSING_MODULE.search(_NEW_TRACEBACK.split(verdict.detail)[-1])):
             self.missing_modules[match[1] or match[2]].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
@@ -187,7 +188,11 @@ def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
     """Whether a sample failed because the model thought, and never answered."""
     has_other_cause = sample.finish_reason in (FinishReason.CONTEXT, FinishReason.FILTERED)
     has_no_answer = sample.episode is None and verdict.outcome is Outcome.NO_CODE
-    return has_no_answer and not has_other_cause and is_only_reasoning(sample.text)
+    if not has_no_answer or has_other_cause:
+        return False
+    is_blank_after_thinking = bool(sample.text.strip()) and not (strip_reasoning(sample.text) or "").strip()
+    is_cut = sample.finish_reason is FinishReason.LENGTH  # after the thinking, that is the limit of the answer
+    return is_only_reasoning(sample.text) or (is_blank_after_thinking and not is_cut)
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

@@ -712,3 +712,35 @@ def test_an_edit_of_a_projects_file_in_a_second_language_is_no_other_language() 
     problem = replace(PROBLEMS[0], cases=(), project=Project(Tree(), ("a.cpp", "b.js"), "true"))
     found = result([judged(problem, 0, Outcome.COMPILE_ERROR, text="b.js\n```javascript\nx = (\n```")], [problem])
     assert "other_language" not in [caveat.kind for caveat in found.caveats]
+
+
+@pytest.mark.parametrize(("finish", "kind"), [(FinishReason.STOP, "only_reasoning"), (FinishReason.LENGTH, "cut_off")])
+def test_finished_thinking_without_an_answer_is_only_reasoning_unless_it_is_cut(
+    finish: FinishReason, kind: str
+) -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="<think>hm</think>\n", finish_reason=finish)
+    assert kinds(result(samples, temperature=0)) == [(kind, 10, 20)]
+
+
+def test_no_higher_token_limit_is_advised_for_a_file_whose_samples_did_not_reach_it() -> None:
+    samples = all_right(outcome=Outcome.NO_CODE, text="<think>\nhm", finish_reason=FinishReason.STOP)
+    (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), RUN, 20).caveats
+    assert caveat.advice.startswith("none reached the token limit, so see whether a stop sequence")
+
+
+def test_the_step_limit_explains_that_no_episode_changed_a_file() -> None:
+    episode = Episode(AgentFormat.TEXT, "", "", (Step("ls"),), Ending.STEP_LIMIT)
+    samples = [judged(problem, 0, Outcome.NO_CODE, text="", episode=episode) for problem in PROBLEMS]
+    assert kinds(result(samples)) == [("agent_step_limit", None, 10)]
+
+
+@pytest.mark.parametrize(("link", "modules"), [("", {}), ("\n… another exception occurred:\n\n", {"scipy": 1})])
+def test_a_failed_import_that_was_only_printed_is_no_missing_package(link: str, modules: dict[str, int]) -> None:
+    start = "Traceback (most recent call last):\n"
+    detail = f"exit status 1\n{start}ModuleNotFoundError: No module named 'scipy'\n{link}{start}KeyError: 1"
+    assert result([judged(PROBLEMS[0], 0, Outcome.RUNTIME_ERROR, detail)]).missing_modules == modules
+
+
+def test_the_thinking_in_an_older_result_of_a_file_may_have_been_cut() -> None:
+    stored = {"pass_at_k": {}, "tokens": {"thinking_cut": 1}, "run": RUN}
+    assert caveats_of(Result.model_validate(stored))[0].advice == "sample them again with a higher token limit"
