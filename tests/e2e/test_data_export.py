@@ -101,7 +101,8 @@ def test_a_repair_that_only_breaks_lines_is_no_duplicate_of_its_failed_try(ran: 
     ran.write("bash.jsonl", ECHO | {"language": "bash"})
     ran.write("repair.jsonl", {"problem_id": "echo", "text": broken}, {"problem_id": "echo", "text": fixed, "try": 2})
     ran(*RUN[:3], "scripted:repair.jsonl", "-p", "bash.jsonl", "-n", "1", "--tries", "2", "-o", "repair.json")
-    assert exported(ran, "lines.jsonl", "repair.json", "--format", "kto")["kept"] == {"accepted after feedback": 1}
+    kept = exported(ran, "lines.jsonl", "repair.json", "--format", "kto")["kept"]
+    assert kept == {"failed": 1, "accepted after feedback": 1}
 
 
 def test_full_feedback_without_a_repair_gets_no_warning(ran: CommandLine) -> None:
