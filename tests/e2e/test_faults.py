@@ -322,7 +322,8 @@ def is_zombie(pid: int) -> bool:
 
 def bwraps_of(ancestor: int) -> list[int]:
     """The outer bwrap of one job below a process, or the one that is process 1 inside; in turns."""
-    outer = [pid for pid in proc.tree(ancestor) if name(pid) == "bwrap" and name(parent(pid)) != "bwrap"]
+    newest_first = reversed(proc.tree(ancestor))  # the oldest may be idle or dead, and killing it would test nothing
+    outer = [pid for pid in newest_first if name(pid) == "bwrap" and name(parent(pid)) != "bwrap"]
     inner = [pid for one in outer for pid in proc.children(one)]
     return (outer if time.monotonic() % 1 < 0.5 else inner)[:1]
 
