@@ -18,7 +18,7 @@ from halo_forge.results.common_failure import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
-from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_regular_file, store_errors
+from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, intact_lines, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
@@ -249,7 +249,7 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     if str(user_path).endswith("/") or not path.name:  # "." has no name
         return path / f"{name}.json"
 
-    is_device = os.path.exists(path) and not (is_regular_file(path) or path.is_dir())  # `declare` refuses it
+    is_device = is_special_file(path)  # `declare` refuses it
     file = path if path.suffix or is_device else path.with_name(f"{path.name}.json")
     has_run = os.path.exists(file.with_name(f"{result_name(file)}.run.json"))
     # A stored run is resumed, even if a directory of the same name exists by now.

@@ -272,6 +272,11 @@ def is_regular_file(path: Path) -> bool:
     return is_file and (not path.is_symlink() or is_regular_file(path.parent / path.readlink()))
 
 
+def is_special_file(path: Path | str) -> bool:
+    """Whether `path` exists and is no directory or regular file: a pipe, a device, or a link to a descriptor."""
+    return os.path.exists(path) and not (os.path.isdir(path) or is_regular_file(Path(path)))
+
+
 def has_content(path: Path) -> bool:
     return path.exists() and path.stat().st_size > 0
 

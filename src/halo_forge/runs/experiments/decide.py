@@ -48,7 +48,7 @@ from halo_forge.runs.precision import half_width, least_precise, smallest_differ
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
-from halo_forge.store.files import is_regular_file
+from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
 from halo_forge.types import Problem
@@ -357,7 +357,7 @@ def check_size(problem_set: ProblemSet, settings: DecideSettings) -> None:
 
 
 def _usable_problems(problem_set: ProblemSet) -> list[Problem]:
-    if os.path.exists(source := problem_set.source) and not (os.path.isdir(source) or is_regular_file(Path(source))):
+    if is_special_file(source := problem_set.source):
         raise UserError(f"each look reads the problems again, so {quote_path(source)} will not do; give a regular file")
     if problems := [problem for problem in problem_set.problems if problem.fault is None]:
         return problems

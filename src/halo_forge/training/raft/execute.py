@@ -35,7 +35,7 @@ from halo_forge.runs.outputs import check_writable, page_output, path_of, safe_n
 from halo_forge.runs.publish import track
 from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
-from halo_forge.store.files import is_regular_file
+from halo_forge.store.files import is_special_file
 from halo_forge.store.ownership import check_movable, declare
 from halo_forge.training.done_marker import refuse_if_locked
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
@@ -168,7 +168,7 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
     """The run's problems, after checking their judges, the training packages, and the teacher's options."""
     further_sets = (spec.train_prompts, *spec.also_test) if isinstance(spec, FullSpec) else ()
     for file in map(str, filter(None, (spec.prompts, *further_sets))):
-        if os.path.exists(file) and not (os.path.isdir(file) or is_regular_file(Path(file))):
+        if is_special_file(file):
             raise UserError(f"each phase reads {quote_path(file)} again, so it can't be a pipe; give a regular file")
     problems = _choose_problems(spec, listener)
     check_only = dry_run or bool(missing_packages())  # skip the slow set-up if training can't run anyway
