@@ -16,7 +16,7 @@ from halo_forge.store import files
 from halo_forge.store.lines import encode_document
 
 NAME = "DONE.json"
-_LOCK = "run.lock"
+LOCK_FILE = "run.lock"
 _MISSING_OR_DAMAGED = (OSError, ValueError, KeyError, TypeError, AttributeError)
 
 
@@ -72,10 +72,10 @@ def lock_directory(directory: Path) -> None:
     """
     with files.store_errors(directory):
         directory.mkdir(parents=True, exist_ok=True)
-        files.lock(directory / _LOCK)
+        files.lock(directory / LOCK_FILE)
 
 
 def refuse_if_locked(directory: Path) -> None:
     """Call this before loading a model, which could take the memory that the training in `directory` needs."""
-    if files.is_locked(directory / _LOCK):
+    if files.is_locked(directory / LOCK_FILE):
         raise StoreError(f"another process is writing {directory}; wait for it or choose another --output")

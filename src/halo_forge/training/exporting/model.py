@@ -215,7 +215,8 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
 
 
 def _whole_folder(folder: Path) -> Output:
-    return Output(folder, lambda _: (folder / _RECORD).exists() or os.listdir(folder) == ["run.lock"], is_folder=True)
+    only_lock = [done_marker.LOCK_FILE]
+    return Output(folder, lambda _: (folder / _RECORD).exists() or os.listdir(folder) == only_lock, is_folder=True)
 
 
 def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
