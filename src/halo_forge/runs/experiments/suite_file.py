@@ -238,7 +238,8 @@ def _path_in_folder(key: str, value: object, folder: str) -> object:
     if not (folder and value and isinstance(value, str)):
         return value
     built_in = {"model": [*MODELS], "teacher": [*MODELS], "agent_program": shipped_programs(), "cluster": ["auto"]}
-    built_in |= {name: [*BENCHMARKS, *registry.names(), *registry.OTHER_NAMES] for name in _SET_KEYS}
+    if key in _SET_KEYS:
+        built_in[key] = [*BENCHMARKS, *registry.names(), *registry.OTHER_NAMES]
     if value in built_in.get(key, ()):
         return value
     prefix = next(prefix for prefix in (SCRIPTED, "@", "") if value.startswith(prefix))
