@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import platform
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -49,6 +50,17 @@ from support.running import (
 
 pytestmark = pytest.mark.usefixtures("folder")
 ENGINE = "engine scripted"
+
+
+def listener_that_stops(events: Events, cancel: threading.Event) -> Callable[[Event], None]:
+    """A listener that records in `events`, and sets `cancel` at the first report of progress."""
+
+    def listen(event: Event) -> None:
+        events(event)
+        if isinstance(event, Progress):
+            cancel.set()
+
+    return listen
 
 
 def test_a_run_reports_and_stores_what_the_model_answered() -> None:
@@ -179,11 +191,7 @@ def test_a_sandbox_is_recorded_only_if_it_judges(tries: int) -> None:
 
 def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> None:
     cancel, events = threading.Event(), Events()
-
-    def stop_at_the_start(event: Event) -> None:
-        events(event)
-        if isinstance(event, Progress):
-            cancel.set()
+    stop_at_the_start = listener_that_stops(events, cancel)
 
     settings: dict[str, Any] = {"k": 2, "metrics": "pass^2", "price_in": 1, "price_out": 2}
     assert refusal(execute, spec(**settings), stop_at_the_start, cancel, kind=Cancelled) == "stopped"
@@ -370,11 +378,7 @@ def test_progress_leaves_out_the_stored_samples_of_a_broken_problem(
 
 def test_a_stopped_rejudging_names_no_option_that_a_training_lacks() -> None:
     cancel, events = threading.Event(), Events()
-
-    def stop_at_the_start(event: Event) -> None:
-        events(event)
-        if isinstance(event, Progress):
-            cancel.set()
+    stop_at_the_start = listener_that_stops(events, cancel)
 
     run()
     refusal(execute, spec(rejudge=True, time_limit=1), stop_at_the_start, cancel, kind=Cancelled)
