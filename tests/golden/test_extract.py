@@ -28,6 +28,7 @@ KNOWN_BY_THEIR_FENCE = {
     "smollm2-go-raw-with-hash-lines-lone-fence",
     "smollm2-rust-asked-cpp-in-untagged-fence",
     "unclosed-block-then-tagged-block",
+    "end-of-thinking-in-a-comment",
 }
 
 

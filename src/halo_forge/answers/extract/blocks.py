@@ -310,7 +310,9 @@ def _skip_literal(
                 return None
         stop = fences[k + 1].start() if k + 1 < len(fences) else len(text)
         if end := end_of_literal(opening, language, fences[k].end(), stop):
-            return (end, k + 1) if are_paired or are_all_text else None
+            # Python's strings are scanned exactly, so a block that ended at its one fence could not be valid.
+            is_last_lone_fence = language is Language.PYTHON and k == i and k + 2 >= len(fences)
+            return (end, k + 1) if are_paired or are_all_text or is_last_lone_fence else None
     return None
 
 

@@ -41,6 +41,7 @@ _FENCE_OR_MARK = re.compile(
 )
 _OPENS_STRING = re.compile(r"""(?:["'(\[{=,+;\\]|(?<!``)`)\Z""")  # text ends where a string may start: x = or f(
 _CLOSES_STRING = re.compile(r"""\\|["'`]++(?!\w)""")  # an escape, or quotes that start no word
+_COMMENT = re.compile(r"(?<!\S)(?:#|//) ")
 _MENTION = re.compile(r" [a-z]")  # prose that continues after a mark, as in "<think> tags are removed"
 
 
@@ -69,7 +70,8 @@ def strip_reasoning(text: str) -> str | None:
             fence = _open_fence_after(text, match, fence)
         elif ended_marks:  # without a start mark
             had_start_mark = bool(kept)
-            if not (had_start_mark or ignores_lone_end or _is_quoted(text, match)):  # the template opened the thinking
+            is_text = _is_quoted(text, match) or (bool(fence) and _is_in_comment(text, match))
+            if not (had_start_mark or ignores_lone_end or is_text):  # the template opened the thinking
                 start = match.end()
                 fence = _fence_at(text, start)
                 has_closed_block = False
@@ -121,6 +123,11 @@ def _is_quoted(text: str, mark: re.Match[str]) -> bool:
     """Whether a mark is in quotes on its line, or at the end of a string that may have started on an earlier line."""
     _, after = _line_around(text, mark)
     return _is_between_quotes(text, mark) or _CLOSES_STRING.match(after) is not None
+
+
+def _is_in_comment(text: str, mark: re.Match[str]) -> bool:
+    before, _ = _line_around(text, mark)
+    return _COMMENT.search(before) is not None
 
 
 def _opens_thinking(text: str, mark: re.Match[str]) -> bool:
