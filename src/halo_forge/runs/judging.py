@@ -191,15 +191,19 @@ def open_judging(
         judging = Judging(  # `workers` and `local_workers` are equal, unless a cluster is added below
             problems, verifier, context, sandbox, versions, workers, opened.tasks, config, workers, protocol=protocol
         )
-        if settings.cluster is None or dry_run:
+        if settings.cluster is None:
             yield judging
             return
-        from halo_forge.judge.cluster.connect import open_cluster
+        from halo_forge.judge.cluster.connect import check_cluster, open_cluster
         from halo_forge.judge.cluster.episodes import NodeHosts
         from halo_forge.judge.cluster.node import Installation, NodeJob, installed_version
 
         installation = Installation(installed_version(), tools, opened.packages)
         job = NodeJob(config, languages, reserves_cpus=not for_trainer, installation=installation)
+        if dry_run:
+            check_cluster(settings.cluster, job, is_ray=settings.uses_ray)
+            yield judging
+            return
         with open_cluster(settings.cluster, verifier, job, problems, cancel, is_ray=settings.uses_ray) as cluster:
             workers = cluster.workers if settings.workers is None else settings.workers
             nodes = NodeHosts(cluster, cancel, waits_for_capacity=not for_trainer) if settings.uses_ray else None

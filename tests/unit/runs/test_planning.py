@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -227,6 +228,18 @@ def test_a_stored_later_try_is_not_planned_again_though_it_needs_a_verdict() -> 
     requeue_judged(RunFiles.of(Path("r.json")).of_try(Feedback.ERRORS, 2))  # as if stopped before its verdict
     assert plan(samples=1, tries=3).completion_tokens == 512
     assert run(samples=1, tries=2, rejudge=True)[1].plan.completion_tokens == 512
+
+
+@pytest.mark.usefixtures("folder")
+def test_a_dry_run_checks_a_cluster_without_connecting(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    assert refusal(plan, cluster="@judges.txt").startswith("--cluster @judges.txt: no such file")
+    Path("judges.txt").write_text("http://judge.invalid")
+    assert plan(cluster="@judges.txt").runs
+    assert refusal(plan, cluster="@judges.txt", unsafe=True).startswith("--unsafe is not for servers that judge")
+
+    monkeypatch.setitem(sys.modules, "halo_forge.judge.cluster.ray_nodes", None)
+    assert refusal(plan, cluster="auto").startswith("--cluster needs")
 
 
 @pytest.mark.usefixtures("folder")

@@ -8,11 +8,19 @@ from contextlib import ExitStack, closing, contextmanager
 
 from halo_forge.judge.cluster.dispatch import Cluster, ClusterVerifier
 from halo_forge.judge.cluster.node import NodeJob
-from halo_forge.judge.cluster.ray_process import RayProcess
+from halo_forge.judge.cluster.ray_process import RayProcess, import_ray_nodes
 from halo_forge.judge.cluster.servers import ServerCluster
 from halo_forge.models.remote.address import read_urls
 from halo_forge.problems.base import ProblemSet
 from halo_forge.verifiers.base import Verifier
+
+
+def check_cluster(address: str, job: NodeJob, *, is_ray: bool) -> None:
+    """Raise those errors of `open_cluster` that show without a connection."""
+    if is_ray:
+        import_ray_nodes()
+    else:
+        ServerCluster(read_urls(address, "--cluster"), job, problems={})
 
 
 @contextmanager
