@@ -18,6 +18,7 @@ from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.outputs import Outputs, check_writable, declare_named_output
 from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download, DryRun, RunPlan
@@ -67,7 +68,7 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
 
 def check_outputs(spec: RunSpec, output: Path, chosen: ChosenProblems) -> None:
     """Raise `UserError` if the run could not write the result `output`, or one of its other files."""
-    check_writable(output.parent, str(output))
+    check_writable(output.parent, str(output), RunFiles.of(output).generated.name)  # the longest of its names
     Outputs.declared(spec, output, chosen.problems.problems)
 
 

@@ -248,6 +248,7 @@ def test_a_dry_run_checks_the_outputs() -> None:
     assert refusal(plan, output="p.jsonl/r.json", fresh=True) == message
     assert refusal(plan, output="p.jsonl").startswith("--output would replace p.jsonl")
     assert refusal(plan, html="m.jsonl").startswith("--html would replace m.jsonl")
+    assert "File name too long" in refusal(plan, output=f"new/{'x' * 245}.json")
 
 
 @pytest.mark.usefixtures("folder")
