@@ -96,10 +96,15 @@ class Workload:
 
     def precision(self, benchmark: str, alpha: float = ALPHA) -> Precision:
         """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
-        is_greedy = all(self.sampling.of(problem).temperature == 0 for problem in self.problems)
+        is_greedy = all(map(self._is_greedy, self.problems))
         observations = len({problem.group or problem.id for problem in self.problems})
         difference = smallest_difference(observations, 1 if is_greedy else self.spec.samples_each, alpha)
         return Precision(benchmark, len(self.problems), half_width(observations), difference)
+
+    def _is_greedy(self, problem: Problem) -> bool:
+        sampling = self.sampling.of(problem)
+        server_decides = problem.sampling.temperature is None and "temperature" in (sampling.left_to_server or ())
+        return sampling.top_k == 1 or (sampling.temperature == 0 and not server_decides)
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:

@@ -182,6 +182,10 @@ def test_a_group_is_one_observation_and_greedy_samples_are_one_sample() -> None:
     assert workload(*problems, temperature=0).precision("set").smallest_difference == smallest_difference(10, 1)
     sampled = [replace(problem, sampling=SamplingOverrides(temperature=0.8)) for problem in problems]
     assert workload(*sampled, temperature=0).precision("set", 0.01) == expected
+    assert workload(*sampled, top_k=1).precision("set").smallest_difference == smallest_difference(10, 1)
+    work = workload(*problems, protocol="evalplus", sampling="model")
+    by_server = replace(work, sampling=replace(work.sampling, left_to_server=("temperature",)))
+    assert by_server.precision("set", 0.01) == expected
 
     one_group = workload(*problems[:3])
     shown = repr(DryRun((plan_of(one_group),), (one_group.precision("set"),)))
