@@ -37,11 +37,12 @@ def with_typical_usage(plan: RunPlan, workload: Workload) -> RunPlan:
 
 def _typical_episode_tokens(problem: Problem, workload: Workload, plan: RunPlan) -> tuple[int, int]:
     """The prompt tokens and the generated tokens of one typical episode."""
-    kind = kind_of(problem)
+    kind, sampling = kind_of(problem), workload.sampling.of(problem)
     steps = min(kind.typical_steps, plan.max_steps or kind.typical_steps)
-    first_prompt_tokens = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
+    system_tokens = _SYSTEM_TOKENS if sampling.system_prompt is None else estimated_tokens(sampling.system_prompt)
+    first_prompt_tokens = system_tokens + estimated_tokens(kind.describe(problem))
     lengths = [first_prompt_tokens + number * _GROWTH_PER_STEP_TOKENS for number in range(steps)]
     if plan.engine.context is not None:
         lengths = [tokens for tokens in lengths if tokens <= plan.engine.context]
-    reply_tokens = min(_REPLY_TOKENS, workload.sampling.of(problem).max_total_tokens)
+    reply_tokens = min(_REPLY_TOKENS, sampling.max_total_tokens)
     return sum(lengths), len(lengths) * reply_tokens

@@ -286,7 +286,9 @@ class FromModel:
     def workload(self, problems: ProblemSet) -> Workload:
         """The requested samples. Pass `Judging.problems`, in which more problems may be marked as unjudgeable."""
         judgeable = [p for p in problems.problems if p.fault is None and p.id in self.scope.problems]
-        return Workload(self._spec, self._sampling, judgeable, self._solver.agent)
+        choice = prompt_choice(self._engine) if self._is_open else None
+        sampling = self._sampling if choice is None else replace(self._sampling, prompt_style=choice.style)
+        return Workload(self._spec, sampling, judgeable, self._solver.agent)
 
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""

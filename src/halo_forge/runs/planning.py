@@ -19,14 +19,14 @@ from halo_forge.problems.base import inferred_languages
 from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.prompts import chat_messages, longest_answer, longest_prompt
+from halo_forge.solvers.prompts import chat_messages, completion_text, longest_answer, longest_prompt
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.tasks.registry import kind_of
-from halo_forge.types import Problem, SampleKeys
+from halo_forge.types import Problem, PromptStyle, SampleKeys
 from halo_forge.types.plan import EnginePlan, Precision, RunPlan, total
 from halo_forge.types.usage import Usage
 from halo_forge.verifiers import feedback
@@ -108,9 +108,13 @@ class Workload:
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
-            return TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
-        tokens = sum(estimated_tokens(message["content"]) for message in chat_messages(problem, self.sampling))
-        if problem.prompt_tokens is None:
+            texts = [self.sampling.of(problem).system_prompt or "", kind_of(problem).describe(problem)]
+        elif self.sampling.prompt_style is PromptStyle.COMPLETION:
+            texts = [completion_text(problem, self.sampling)]
+        else:
+            texts = [message["content"] for message in chat_messages(problem, self.sampling)]
+        tokens = sum(map(estimated_tokens, texts))
+        if problem.prompt_tokens is None or self.agent is not None:
             return TEMPLATE_TOKENS + tokens
         return problem.prompt_tokens + tokens - estimated_tokens(problem.prompt)  # estimate only what the run adds
 

@@ -78,6 +78,14 @@ def test_the_system_prompt_adds_to_a_long_context_prompt() -> None:
     assert plan_of(workload(A, samples=1, system_prompt="x" * 60)).prompt_tokens == 100 + 20
 
 
+@pytest.mark.parametrize(
+    ("settings", "counts"), [({}, True), ({"solver": AGENT}, True), ({"prompt_style": "completion"}, False)]
+)
+def test_a_system_prompt_counts_only_where_it_is_sent(settings: dict[str, Any], counts: bool) -> None:
+    work = workload(replace(A, prompt_tokens=None), system_prompt="x" * 6000, **settings)
+    assert len(plan_of(work, 1000).warnings) == counts
+
+
 def test_a_function_has_no_token_limit() -> None:
     work = workload(replace(A, solution="x" * 9000), model=str, max_tokens=None, samples=1)
     assert (bounds(plan_of(work)), plan_of(work).warnings) == ((None, None, None), ())
@@ -123,6 +131,8 @@ def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     prompt, completion = 3 * (3 * first + 3 * 760), 3 * 3 * 275
     assert typical(work) == Typical(prompt, completion, (prompt * 1000 + completion * 2000) / 1e6)
     assert typical(work, cost=0.5) == Typical(prompt, completion, 0.5)
+    with_system = workload(A, solver=AGENT, max_tokens=300, system_prompt="x" * 900)
+    assert typical(with_system) == Typical(prompt + 3 * 3 * (300 - 200), completion, None)
     assert typical(work, generated=3) is typical(workload()) is None
     two = workload(A, replace(A, id="b"), solver=AGENT)
     assert typical(two, first + 760, generated=1) == Typical(5 * (2 * first + 760), 5 * 2 * 50, None)
