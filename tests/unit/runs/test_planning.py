@@ -121,6 +121,10 @@ def test_a_cost_limit_does_not_bound_the_cost_of_a_function() -> None:
     assert plan_of(Workload(run_spec, run_spec.sampling_settings(), [A], replace(AGENT, max_cost=1))).cost is None
 
 
+def test_a_cost_limit_is_not_planned_as_the_cost_of_free_tokens() -> None:
+    assert plan_of(workload(solver=replace(AGENT, max_cost=3), price_in=0, price_out=0)).cost is None
+
+
 def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     work = workload(A, solver=AGENT, max_tokens=300, price_in=1000, price_out=2000)
     first = 200 + estimated_tokens(kind_of(A).describe(A))
