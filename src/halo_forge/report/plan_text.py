@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from dataclasses import asdict
 from functools import partial
@@ -42,7 +43,7 @@ def brief_lines(plan: DryRun) -> list[str]:
     if (episodes := next((run.episodes for run in plan.runs if run.episodes is not None), None)) is not None:
         lines.append(f"plan: {format_episodes(episodes)}")
     if plan.typical is not None:
-        lines.append(f"plan: typically {_typical_usage_text(plan.typical)}")
+        lines.append(f"plan: typically {_typical_usage_text(plan.typical, plan)}")
     if plan.precision and (others or is_verbose()):
         smallest = min(plan.precision, key=lambda precision: precision.problems)
         where = f" on {smallest.benchmark}" if len(plan.precision) > 1 else ""
@@ -107,7 +108,7 @@ def format_episodes(plan: EpisodePlan) -> str:
 
 def _token_rows(plan: DryRun) -> Iterator[_Row]:
     if plan.typical is not None:
-        yield "typically", _typical_usage_text(plan.typical)
+        yield "typically", _typical_usage_text(plan.typical, plan)
     yield "tokens", _tokens_text(plan)
     if plan.cost is not None:
         yield "cost", _cost_text(plan)
@@ -134,11 +135,16 @@ def _cost_text(plan: DryRun) -> str:
     return f"up to about {_dollars(plan.cost)}{part}"
 
 
-def _typical_usage_text(typical: Typical) -> str:
-    tokens_out = format_significant(typical.completion_tokens, 1)
-    tokens_in = format_significant(typical.prompt_tokens, 1)
-    cost = "" if typical.cost is None else f", {_dollars(float(f'{typical.cost:.1g}'))} without a prompt cache"
-    return f"{tokens_out} tokens out and {tokens_in} in{cost} (a rough estimate)"
+def _typical_usage_text(typical: Typical, plan: DryRun) -> str:
+    tokens_out = _rough(typical.completion_tokens, plan.completion_tokens)
+    tokens_in = format_significant(_rough(typical.prompt_tokens, plan.prompt_tokens), 2)
+    cost = "" if typical.cost is None else f", {_dollars(_rough(typical.cost, plan.cost))} without a prompt cache"
+    return f"{tokens_out:,.0f} tokens out and {tokens_in} in{cost} (a rough estimate)"
+
+
+def _rough(estimate: float, upper_bound: float | None) -> float:
+    """`estimate` with one significant digit, but not rounded up beyond its bound."""
+    return min(float(f"{estimate:.1g}"), max(estimate, upper_bound or math.inf))
 
 
 def _engine(engine: EnginePlan) -> str:

@@ -28,6 +28,8 @@ def with_typical_usage(plan: RunPlan, workload: Workload) -> RunPlan:
     episodes_per_problem = remaining / len(episodes)
     prompt_tokens = round(episodes_per_problem * sum(prompt for prompt, _ in episodes))
     completion_tokens = round(episodes_per_problem * sum(completion for _, completion in episodes))
+    if plan.completion_tokens is not None:  # the remaining problems may have lower token limits than the others
+        completion_tokens = min(completion_tokens, plan.completion_tokens)
     prices = workload.spec.prices
     cost = None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))
     if cost is not None and plan.cost is not None:

@@ -140,7 +140,17 @@ def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     assert typical(work, generated=3) is typical(workload()) is None
     two = workload(A, replace(A, id="b"), solver=AGENT)
     assert typical(two, first + 760, generated=1) == Typical(5 * (2 * first + 760), 5 * 2 * 50, None)
-    assert typical(two, max_steps=None) == Typical(6 * (6 * first + 15 * 760), 6 * 6 * 50, None)
+    assert typical(replace(two, agent=replace(AGENT, max_steps=None))) == Typical(
+        6 * (6 * first + 15 * 760), 6 * 6 * 50, None
+    )
+
+
+def test_typical_usage_is_never_above_the_upper_bound() -> None:
+    work = workload(A, replace(B, sampling=SamplingOverrides(max_tokens=19)), solver=AGENT, samples=1, max_tokens=300)
+    planned = with_typical_usage(plan_of(work, stored=StoredProgress(SampleKeys([("a", 0)]))), work)
+    assert planned.typical is not None
+    assert planned.typical.completion_tokens == planned.completion_tokens == 3 * 19
+    assert "typically   57 tokens out and 3,000 in" in repr(DryRun((planned,), ()))
 
 
 def test_references_above_the_token_limit_get_a_warning() -> None:
