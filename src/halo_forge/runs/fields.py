@@ -11,7 +11,8 @@ import os
 import re
 import shlex
 from collections.abc import Callable, Iterable, Mapping
-from datetime import date
+from datetime import date, time, timedelta
+from decimal import Decimal
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, Self
@@ -160,8 +161,14 @@ def _as_json_value(value: Any) -> object:
         return None
     if hasattr(value, "tolist"):  # a numpy value, which is also how pandas holds a list from an Arrow table
         return without_null(value.tolist())
-    if isinstance(value, date):
+    if isinstance(value, date | time):
         return value.isoformat()
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if isinstance(value, Decimal):
+        return float(value)
+    if isinstance(value, bytes):
+        return value.decode(errors="surrogateescape")
     raise TypeError(f"it has a value of type {type(value).__name__}")
 
 

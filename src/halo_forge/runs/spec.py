@@ -13,6 +13,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import fields
+from datetime import date
 from os.path import expanduser
 from typing import Annotated, Any, Literal, Self
 
@@ -57,6 +58,7 @@ GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SamplingSettings().max_tokens)  # both defaul
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price <= 1e9, "give US dollars for a million tokens, 0 to 1e9", "is not valid")
 _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
+_AS_DAY = parsed_by(lambda day: f"{day:%Y-%m-%d}" if isinstance(day, date) else str(day))  # TOML has dates too
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
@@ -117,8 +119,8 @@ class ScoreSettings(JudgingSettings, frozen=True):
     protocol: Annotated[str | None, parsed_by(lambda name: find_protocol(str(name)).name)] = None
     limit: int | None = None
     only: PathName | None = None
-    since: Annotated[str | None, parsed_by(str)] = None  # TOML reads an unquoted day as a date
-    until: Annotated[str | None, parsed_by(str)] = None
+    since: Annotated[str | None, _AS_DAY] = None
+    until: Annotated[str | None, _AS_DAY] = None
     shuffle: Annotated[int | None, at_least(0)] = None
     shard: Annotated[str | None, parsed_by(lambda text: str(Shard.parse(text)))] = None
     k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(parse_ks(ks))))] = None

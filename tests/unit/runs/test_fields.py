@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import date
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Annotated, Any
@@ -32,6 +33,12 @@ def test_rows_become_json_without_their_empty_cells() -> None:
     assert (
         fields.path_or_rows(iter([row])) == fields.path_or_rows(frame) == ({"a": [0, 1], "b": "2025-01-02", "e": 0.5},)
     )
+
+
+def test_a_data_frame_may_have_every_type_of_a_parquet_file() -> None:
+    row = {"a": b"x\xff", "b": Decimal("1.5"), "c": timedelta(seconds=2), "d": time(3)}
+    frame = pa.Table.from_pylist([row]).to_pandas()
+    assert fields.path_or_rows(frame) == ({"a": "x\udcff", "b": 1.5, "c": 2.0, "d": "03:00:00"},)
 
 
 def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
@@ -76,6 +83,7 @@ def test_a_set_of_values_has_the_same_order_in_every_process() -> None:
 
 def test_a_day_may_be_a_date() -> None:
     assert spec(since=date(2025, 1, 2), until=date(2025, 3, 4)) == spec(since="2025-01-02", until="2025-03-04")
+    assert spec(since=datetime(2025, 1, 2)) == spec(since=pd.Timestamp("2025-01-02")) == spec(since="2025-01-02")
 
 
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
