@@ -61,6 +61,7 @@ def test_request_fields_are_json_or_plain_words() -> None:
     parsed = {"a": "org/flex", "b": True, "c": None, "d": "none", "e": 1, "f": {"x": "y=z"}}
     assert fields.parse_request_fields(typed) == fields.parse_request_fields(parsed) == parsed
     assert fields.parse_request_fields(["a=24h", "b=über", "c=1e3"]) == {"a": "24h", "b": "über", "c": 1000}
+    assert fields.parse_request_fields(["a=1h30m", "b=4o-mini", "c=1E-3"]) == {"a": "1h30m", "b": "4o-mini", "c": 0.001}
     assert fields.parse_request_fields('a = {"b": 1}') == {"a": {"b": 1}}
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
 
