@@ -331,7 +331,7 @@ class RunSpec(RunSettings, frozen=True):
         return self
 
     def _check_function(self) -> None:
-        if inspect.iscoroutinefunction(self.model):
+        if inspect.iscoroutinefunction(self.model) or inspect.iscoroutinefunction(type(self.model).__call__):
             raise UserError("the model's function is async; give a plain one that returns the answer's text")
         engine_settings = (*_NOT_FOR_FUNCTIONS, *self._given_sampling())
         for name in self.given():

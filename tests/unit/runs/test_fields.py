@@ -189,6 +189,14 @@ def test_a_mistake_is_explained(settings: dict[str, Any], message: str) -> None:
     assert refusal(spec, **settings).startswith(message)
 
 
+def test_an_object_with_an_async_call_is_refused_as_a_model() -> None:
+    class Client:
+        async def __call__(self, messages: object) -> str:
+            return ""
+
+    assert refusal(spec, model=Client()).startswith("the model's function is async")
+
+
 def test_settings_that_only_seem_to_conflict_are_accepted() -> None:
     assert spec(model=str, system_prompt="x", prompt_revision=1).sampling_settings().system_prompt == "x"
     assert spec(protocol="evalplus", samples=2, temperature=0).samples_each == 2
