@@ -11,7 +11,8 @@ import os
 import re
 import shlex
 from collections.abc import Callable, Iterable, Mapping
-from datetime import date
+from datetime import date, time, timedelta
+from decimal import Decimal
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, Self
@@ -36,8 +37,8 @@ from halo_forge.report.tracking.base import TRACKERS
 SCRIPTED = "scripted:"  # the prefix of a --model that replays answers from a file
 _MAX_SHARDS = 100_000
 _AS_JSON = (bool, list, tuple, dict, type(None))  # engine options that `str` would write in Python's syntax
-# Words such as flex, none, 24h or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused.
-_BARE_WORD = re.compile(r"none|\d+[a-z]+|(?!(?i:true|false|null|none)$)[^\W\d][\w./:-]*")
+# Words such as flex, none, 1h30m or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused.
+_BARE_WORD = re.compile(r"none|(?!(?i:true|false|null|none|\d+e-?\d+)$)\d*[^\W\d][\w./:-]*")
 _RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
     **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),
@@ -160,8 +161,14 @@ def _as_json_value(value: Any) -> object:
         return None
     if hasattr(value, "tolist"):  # a numpy value, which is also how pandas holds a list from an Arrow table
         return without_null(value.tolist())
-    if isinstance(value, date):
+    if isinstance(value, date | time):
         return value.isoformat()
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if isinstance(value, Decimal):
+        return float(value)
+    if isinstance(value, bytes):
+        return value.decode(errors="surrogateescape")
     raise TypeError(f"it has a value of type {type(value).__name__}")
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from itertools import pairwise
 from pathlib import Path
 
@@ -19,14 +19,14 @@ from halo_forge.problems.base import inferred_languages
 from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.prompts import chat_messages, longest_answer, longest_prompt
+from halo_forge.solvers.prompts import chat_messages, completion_text, longest_answer, longest_prompt
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.tasks.registry import kind_of
-from halo_forge.types import Problem, SampleKeys
+from halo_forge.types import Problem, PromptStyle, SampleKeys
 from halo_forge.types.plan import EnginePlan, Precision, RunPlan, total
 from halo_forge.types.usage import Usage
 from halo_forge.verifiers import feedback
@@ -96,16 +96,25 @@ class Workload:
 
     def precision(self, benchmark: str, alpha: float = ALPHA) -> Precision:
         """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
-        is_greedy = all(self.sampling.of(problem).temperature == 0 for problem in self.problems)
+        is_greedy = all(map(self._is_greedy, self.problems))
         observations = len({problem.group or problem.id for problem in self.problems})
         difference = smallest_difference(observations, 1 if is_greedy else self.spec.samples_each, alpha)
         return Precision(benchmark, len(self.problems), half_width(observations), difference)
 
+    def _is_greedy(self, problem: Problem) -> bool:
+        sampling = self.sampling.of(problem)
+        server_decides = problem.sampling.temperature is None and "temperature" in (sampling.left_to_server or ())
+        return sampling.top_k == 1 or (sampling.temperature == 0 and not server_decides)
+
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
-            return TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
-        tokens = sum(estimated_tokens(message["content"]) for message in chat_messages(problem, self.sampling))
-        if problem.prompt_tokens is None:
+            texts = [self.sampling.of(problem).system_prompt or "", kind_of(problem).describe(problem)]
+        elif self.sampling.prompt_style is PromptStyle.COMPLETION:
+            texts = [completion_text(problem, self.sampling)]
+        else:
+            texts = [message["content"] for message in chat_messages(problem, self.sampling)]
+        tokens = sum(map(estimated_tokens, texts))
+        if problem.prompt_tokens is None or self.agent is not None:
             return TEMPLATE_TOKENS + tokens
         return problem.prompt_tokens + tokens - estimated_tokens(problem.prompt)  # estimate only what the run adds
 
@@ -159,7 +168,8 @@ class Workload:
         prices, agent = self.spec.prices, self.agent
         written = prompt_tokens if prices and (prices.cache_write or 0) > prices.prompt else None  # the worst case
         bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens, cache_write=written))]
-        if agent is not None and agent.max_cost is not None and not callable(self.spec.model):
+        has_cost = prices is not None and any(astuple(prices)) and not callable(self.spec.model)
+        if agent is not None and agent.max_cost is not None and has_cost:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import date
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Annotated, Any
@@ -34,6 +35,12 @@ def test_rows_become_json_without_their_empty_cells() -> None:
     )
 
 
+def test_a_data_frame_may_have_every_type_of_a_parquet_file() -> None:
+    row = {"a": b"x\xff", "b": Decimal("1.5"), "c": timedelta(seconds=2), "d": time(3)}
+    frame = pa.Table.from_pylist([row]).to_pandas()
+    assert fields.path_or_rows(frame) == ({"a": "x\udcff", "b": 1.5, "c": 2.0, "d": "03:00:00"},)
+
+
 def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
     rows = pd.Series([{"a": 1, "b": pd.NA, "c": np.float32("nan")}])
     assert fields.path_or_rows(rows) == ({"a": 1},)
@@ -54,6 +61,7 @@ def test_request_fields_are_json_or_plain_words() -> None:
     parsed = {"a": "org/flex", "b": True, "c": None, "d": "none", "e": 1, "f": {"x": "y=z"}}
     assert fields.parse_request_fields(typed) == fields.parse_request_fields(parsed) == parsed
     assert fields.parse_request_fields(["a=24h", "b=über", "c=1e3"]) == {"a": "24h", "b": "über", "c": 1000}
+    assert fields.parse_request_fields(["a=1h30m", "b=4o-mini", "c=1E-3"]) == {"a": "1h30m", "b": "4o-mini", "c": 0.001}
     assert fields.parse_request_fields('a = {"b": 1}') == {"a": {"b": 1}}
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
 
@@ -76,6 +84,7 @@ def test_a_set_of_values_has_the_same_order_in_every_process() -> None:
 
 def test_a_day_may_be_a_date() -> None:
     assert spec(since=date(2025, 1, 2), until=date(2025, 3, 4)) == spec(since="2025-01-02", until="2025-03-04")
+    assert spec(since=datetime(2025, 1, 2)) == spec(since=pd.Timestamp("2025-01-02")) == spec(since="2025-01-02")
 
 
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -178,6 +187,14 @@ def test_a_range_includes_its_ends() -> None:
 )
 def test_a_mistake_is_explained(settings: dict[str, Any], message: str) -> None:
     assert refusal(spec, **settings).startswith(message)
+
+
+def test_an_object_with_an_async_call_is_refused_as_a_model() -> None:
+    class Client:
+        async def __call__(self, messages: object) -> str:
+            return ""
+
+    assert refusal(spec, model=Client()).startswith("the model's function is async")
 
 
 def test_settings_that_only_seem_to_conflict_are_accepted() -> None:

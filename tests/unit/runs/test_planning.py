@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -77,6 +78,14 @@ def test_the_system_prompt_adds_to_a_long_context_prompt() -> None:
     assert plan_of(workload(A, samples=1, system_prompt="x" * 60)).prompt_tokens == 100 + 20
 
 
+@pytest.mark.parametrize(
+    ("settings", "counts"), [({}, True), ({"solver": AGENT}, True), ({"prompt_style": "completion"}, False)]
+)
+def test_a_system_prompt_counts_only_where_it_is_sent(settings: dict[str, Any], counts: bool) -> None:
+    work = workload(replace(A, prompt_tokens=None), system_prompt="x" * 6000, **settings)
+    assert len(plan_of(work, 1000).warnings) == counts
+
+
 def test_a_function_has_no_token_limit() -> None:
     work = workload(replace(A, solution="x" * 9000), model=str, max_tokens=None, samples=1)
     assert (bounds(plan_of(work)), plan_of(work).warnings) == ((None, None, None), ())
@@ -112,6 +121,10 @@ def test_a_cost_limit_does_not_bound_the_cost_of_a_function() -> None:
     assert plan_of(Workload(run_spec, run_spec.sampling_settings(), [A], replace(AGENT, max_cost=1))).cost is None
 
 
+def test_a_cost_limit_is_not_planned_as_the_cost_of_free_tokens() -> None:
+    assert plan_of(workload(solver=replace(AGENT, max_cost=3), price_in=0, price_out=0)).cost is None
+
+
 def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     work = workload(A, solver=AGENT, max_tokens=300, price_in=1000, price_out=2000)
     first = 200 + estimated_tokens(kind_of(A).describe(A))
@@ -122,10 +135,22 @@ def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     prompt, completion = 3 * (3 * first + 3 * 760), 3 * 3 * 275
     assert typical(work) == Typical(prompt, completion, (prompt * 1000 + completion * 2000) / 1e6)
     assert typical(work, cost=0.5) == Typical(prompt, completion, 0.5)
+    with_system = workload(A, solver=AGENT, max_tokens=300, system_prompt="x" * 900)
+    assert typical(with_system) == Typical(prompt + 3 * 3 * (300 - 200), completion, None)
     assert typical(work, generated=3) is typical(workload()) is None
     two = workload(A, replace(A, id="b"), solver=AGENT)
     assert typical(two, first + 760, generated=1) == Typical(5 * (2 * first + 760), 5 * 2 * 50, None)
-    assert typical(two, max_steps=None) == Typical(6 * (6 * first + 15 * 760), 6 * 6 * 50, None)
+    assert typical(replace(two, agent=replace(AGENT, max_steps=None))) == Typical(
+        6 * (6 * first + 15 * 760), 6 * 6 * 50, None
+    )
+
+
+def test_typical_usage_is_never_above_the_upper_bound() -> None:
+    work = workload(A, replace(B, sampling=SamplingOverrides(max_tokens=19)), solver=AGENT, samples=1, max_tokens=300)
+    planned = with_typical_usage(plan_of(work, stored=StoredProgress(SampleKeys([("a", 0)]))), work)
+    assert planned.typical is not None
+    assert planned.typical.completion_tokens == planned.completion_tokens == 3 * 19
+    assert "typically   57 tokens out and 3,000 in" in repr(DryRun((planned,), ()))
 
 
 def test_references_above_the_token_limit_get_a_warning() -> None:
@@ -181,6 +206,10 @@ def test_a_group_is_one_observation_and_greedy_samples_are_one_sample() -> None:
     assert workload(*problems, temperature=0).precision("set").smallest_difference == smallest_difference(10, 1)
     sampled = [replace(problem, sampling=SamplingOverrides(temperature=0.8)) for problem in problems]
     assert workload(*sampled, temperature=0).precision("set", 0.01) == expected
+    assert workload(*sampled, top_k=1).precision("set").smallest_difference == smallest_difference(10, 1)
+    work = workload(*problems, protocol="evalplus", sampling="model")
+    by_server = replace(work, sampling=replace(work.sampling, left_to_server=("temperature",)))
+    assert by_server.precision("set", 0.01) == expected
 
     one_group = workload(*problems[:3])
     shown = repr(DryRun((plan_of(one_group),), (one_group.precision("set"),)))
@@ -230,11 +259,24 @@ def test_a_stored_later_try_is_not_planned_again_though_it_needs_a_verdict() -> 
 
 
 @pytest.mark.usefixtures("folder")
+def test_a_dry_run_checks_a_cluster_without_connecting(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    assert refusal(plan, cluster="@judges.txt").startswith("--cluster @judges.txt: no such file")
+    Path("judges.txt").write_text("http://judge.invalid")
+    assert plan(cluster="@judges.txt").runs
+    assert refusal(plan, cluster="@judges.txt", unsafe=True).startswith("--unsafe is not for servers that judge")
+
+    monkeypatch.setitem(sys.modules, "halo_forge.judge.cluster.ray_nodes", None)
+    assert refusal(plan, cluster="auto").startswith("--cluster needs")
+
+
+@pytest.mark.usefixtures("folder")
 def test_a_dry_run_checks_the_outputs() -> None:
     message = "p.jsonl/r.json: p.jsonl is a file, not a folder; choose another place"
     assert refusal(plan, output="p.jsonl/r.json", fresh=True) == message
     assert refusal(plan, output="p.jsonl").startswith("--output would replace p.jsonl")
     assert refusal(plan, html="m.jsonl").startswith("--html would replace m.jsonl")
+    assert "File name too long" in refusal(plan, output=f"new/{'x' * 245}.json")
 
 
 @pytest.mark.usefixtures("folder")
