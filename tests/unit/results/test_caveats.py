@@ -744,3 +744,10 @@ def test_a_failed_import_that_was_only_printed_is_no_missing_package(link: str, 
 def test_the_thinking_in_an_older_result_of_a_file_may_have_been_cut() -> None:
     stored = {"pass_at_k": {}, "tokens": {"thinking_cut": 1}, "run": RUN}
     assert caveats_of(Result.model_validate(stored))[0].advice == "sample them again with a higher token limit"
+
+
+def test_another_model_is_named_beside_the_requested_one_and_not_its_label() -> None:
+    run = {**RUN, "model": {"name": "baseline", "source": "http://localhost/v1#qwen"}}
+    samples = all_right(model="llama", anomalies=(Anomaly.OTHER_MODEL,))
+    (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, 20).caveats
+    assert caveat.what.endswith("llama, not qwen")
