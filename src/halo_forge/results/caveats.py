@@ -7,6 +7,7 @@ found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts t
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Container, Iterator, Sequence, Sized
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -93,7 +94,7 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     run = _JudgedRun(result, (), symptoms, is_later_try=True)
     for check in (_tries_without_verdict, _mixed_revisions, _full_feedback, _conversation_too_long):
         yield from check(run)
-    for check in (_other_model, _filtered, _refused, _only_reasoning, _cut_off):
+    for check in (_other_model, _several_models, _thought_anyway, _filtered, _refused, _only_reasoning, _cut_off):
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
@@ -220,9 +221,10 @@ def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
-    models = by_frequency(run.symptoms.models)
-    if len(models) > 1 and not run.symptoms.other_models:
-        named = ", ".join(f"{affected.samples} by {name}" for name, affected in models[:_MAX_LISTED])
+    of_first_tries = Counter(run.result.answered_by if run.is_later_try else {})
+    models = of_first_tries + Counter({name: each.samples for name, each in by_frequency(run.symptoms.models)})
+    if len(models) > max(1, len(of_first_tries)) and not run.symptoms.other_models:
+        named = ", ".join(f"{samples} by {name}" for name, samples in models.most_common(_MAX_LISTED))
         what = f"the samples come from {len(models)} versions or providers of the model ({named})"
         advice = "name one version, and choose a gateway's provider with --request-field"
         yield Caveat("several_models", what, advice, run.result.total, run.result.samples.total)

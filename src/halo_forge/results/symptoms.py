@@ -131,10 +131,11 @@ class Symptoms:
         anomalies = sample.anomalies or ()
         for anomaly in anomalies:
             self.anomalies[anomaly].add(sample)
-        if sample.model is not None:
-            self.models[sample.model].add(sample)
-            if Anomaly.OTHER_MODEL in anomalies:
-                self.other_models[sample.model].add(sample)
+        steps = () if sample.episode is None else sample.episode.steps
+        for model in filter(None, {sample.model, *(step.model for step in steps)}):
+            self.models[model].add(sample)
+        if sample.model is not None and Anomaly.OTHER_MODEL in anomalies:
+            self.other_models[sample.model].add(sample)
 
         if sample.refusal is not None or sample.finish_reason is FinishReason.REFUSED:
             message = sample.refusal or "its message is not known"  # as for samples from a file

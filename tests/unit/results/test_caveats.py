@@ -751,3 +751,21 @@ def test_another_model_is_named_beside_the_requested_one_and_not_its_label() -> 
     samples = all_right(model="llama", anomalies=(Anomaly.OTHER_MODEL,))
     (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, 20).caveats
     assert caveat.what.endswith("llama, not qwen")
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        ({"model": "v1"}, []),
+        ({"model": "v2"}, ["several_models_later"]),
+        ({"anomalies": (Anomaly.THOUGHT_ANYWAY,)}, ["thought_anyway_later"]),
+    ],
+)
+def test_the_replies_of_later_tries_are_checked_too(later: dict[str, Any], expected: list[str]) -> None:
+    found = with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, model="v1"), judged(PROBLEMS[0], 0, **later))
+    assert [caveat.kind for caveat in found.caveats] == expected
+
+
+def test_the_model_may_change_within_an_episode() -> None:
+    episode = Episode(AgentFormat.TEXT, "", "", (Step("ls", model="v1"), Step("Done.", model="v2")), Ending.FINISHED)
+    assert kinds(result([judged(PROBLEMS[0], 0, model="v1", episode=episode)])) == [("several_models", 1, 1)]
