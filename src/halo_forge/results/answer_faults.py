@@ -209,5 +209,5 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
-        return f"{completion} lets the model continue the function itself"
+        return f"if the prompts are code, {completion} lets the model continue the function itself"
     return f"if this is a base model, give {completion}"

@@ -196,7 +196,7 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _full_feedback(run: _JudgedRun) -> Iterator[Caveat]:
     if run.result.feedback is Feedback.FULL and run.result.samples.passed < run.result.samples.total:
-        what = "with --feedback full the model saw the hidden tests that it failed, so a later try may pass by copying"
+        what = "--feedback full can show the model hidden tests that it failed, so a later try may pass by copying"
         yield Caveat("full_feedback", what, "--feedback errors keeps them hidden")
 
 
@@ -259,10 +259,8 @@ def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _visible_tests(run: _JudgedRun) -> Iterator[Caveat]:
     if visible := [problem for problem in run.problems if problem.metadata.get(SHOWS_TESTS)]:
-        what = (
-            f"in {len(visible)} of {pluralise(len(run.problems), 'task')}, the agent could read and run the tests that "
-            "judge it (--show-tests)"
-        )
+        tasks = f"{len(visible)} of {pluralise(len(run.problems), 'task')}"
+        what = f"in {tasks}, an agent can read and run the tests that judge it (--show-tests)"
         yield run.problem_caveat(VISIBLE_TESTS, visible, what, "read some patches, which may fit only those tests")
 
 
@@ -382,7 +380,8 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn about failed episodes that a limit or the agent program ended early, since another setting may help."""
     if (agent := run.result.agent) is None:
         return
-    other_format = "tools" if run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT else "text"
+    has_text_format = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    other_format = "tools if the engine has tool calls" if has_text_format else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
         fix_format = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"

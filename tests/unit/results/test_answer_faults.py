@@ -104,7 +104,7 @@ def test_a_fault_is_reported_if_many_samples_have_it(faulty: int, total: int, is
     ("text", "style", "revision", "advice"),
     [
         (STUB, "chat", 1, f"--prompt-revision {PROMPT_REVISION}"),
-        (STUB, "chat", 2, "--prompt-style completion"),
+        (STUB, "chat", 2, "if the prompts are code, --prompt-style completion"),
         ("", "completion", 1, f"--prompt-revision {PROMPT_REVISION}"),
         ("", "completion", 2, "--prompt-style chat"),
         ("", "chat", 1, "--prompt-style completion"),

@@ -10,6 +10,7 @@ from rich.console import Console
 
 from halo_forge.comparison.resources import RESOURCES
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.report.agent_text import effort_lines
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.results.caveats import caveats_of
@@ -572,7 +573,7 @@ def test_another_agent_format_is_advised_only_in_a_way_that_is_accepted() -> Non
     samples = [judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, episode=broken)]
     assert "--" not in of_a_function(samples).caveats[0].advice  # it cannot call tools
     with_config = result(samples, agent={"format": "text", "prompts": "mini-swe-agent 0"})
-    assert "an --agent-config for that format" in with_config.caveats[0].advice
+    assert "if the engine has tool calls, or an --agent-config for that format" in with_config.caveats[0].advice
 
 
 def test_a_training_is_not_told_to_continue_its_episodes_because_it_refuses_another_step_limit() -> None:
@@ -769,3 +770,17 @@ def test_the_replies_of_later_tries_are_checked_too(later: dict[str, Any], expec
 def test_the_model_may_change_within_an_episode() -> None:
     episode = Episode(AgentFormat.TEXT, "", "", (Step("ls", model="v1"), Step("Done.", model="v2")), Ending.FINISHED)
     assert kinds(result([judged(PROBLEMS[0], 0, model="v1", episode=episode)])) == [("several_models", 1, 1)]
+
+
+def test_full_feedback_is_not_said_to_have_shown_tests_to_an_answer_without_code() -> None:
+    first = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="No.")
+    found = summarize(
+        ProblemSet("p", "here", (PROBLEMS[0],)), [first], (1,), {**RUN, "tries": 2, "feedback": "full"}, 1
+    )
+    (caveat,) = with_tries(found, PROBLEMS, [(2, first)], None).caveats
+    assert caveat.what.startswith("--feedback full can show")
+
+
+def test_shown_tests_do_not_mean_that_the_run_had_an_agent() -> None:
+    problem = replace(PROBLEMS[0], metadata={SHOWS_TESTS: True})
+    assert "an agent can read" in result([judged(problem, 0)], [problem]).caveats[0].what
