@@ -11,6 +11,7 @@ import zlib
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from halo_forge._util.text import without_spaces
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.answers.protocols import PROTOCOLS
@@ -111,7 +112,7 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
     if not text or text.isspace():
         has_other_cause = sample.form is SampleForm.PATCH or sample.reasoning  # no file changed, or it only thought
         return None if has_other_cause else AnswerFault.EMPTY
-    if _repeats_question(problem, text, verdict):
+    if _repeats_question(problem, sample, verdict):
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
         return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
@@ -137,10 +138,14 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
     return not isinstance(program, str) or _MORE_TEXT in program
 
 
-def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
+def _repeats_question(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
+    text = sample.text
     start = text[: 2 * _QUOTED_CHARACTERS].lstrip()
     if problem.prompt_starts_program:  # it is normal to repeat the code, but not the instruction around it
-        return start.startswith(_INSTRUCTION_PREFIXES)
+        if not start.startswith(_INSTRUCTION_PREFIXES):
+            return False
+        program = extract_program(problem, replace(sample, form=SampleForm.SOLUTION))
+        return not isinstance(program, str) or without_spaces(program) in without_spaces(problem.prompt)
     question = problem.prompt[: 2 * _QUOTED_CHARACTERS].strip()[:_QUOTED_CHARACTERS]
     has_no_program = verdict.outcome in _NO_PROGRAM_OUTCOMES and "```" not in text.replace(problem.prompt.strip(), "")
     return has_no_program and bool(question) and start.startswith(question)
