@@ -173,12 +173,17 @@ def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
             return False
         last_line = problem.prompt.rstrip().rpartition("\n")[2]
         body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
-    if problem.entry_point is not None and problem.entry_point not in _CLASS.findall(text):
-        name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
+    if (function := _tested_function(problem)) and function not in _CLASS.findall(text):
+        name = f"def {function}" if is_python else f" {function}"
         for occurrence in re.finditer(re.escape(name), text):
             if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
     return bool(body_starts) and all(syntax.empty_body.match(text, start) for start in body_starts)
+
+
+def _tested_function(problem: Problem) -> str:
+    """The name that an answer has to define: ``add`` for ``Solution().add``. It is empty if it is not known."""
+    return (problem.entry_point or "").rpartition(".")[2].removesuffix("()")
 
 
 def has_completion_prompts(run: JSONObject) -> bool:

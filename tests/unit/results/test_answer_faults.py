@@ -23,6 +23,7 @@ CODE = Problem("p", STUB, Language.PYTHON, tests="assert f(1)", entry_point="f",
 CPP = Problem("p", "int f(int x) {\n", Language.CPP, tests="}", entry_point="f", prompt_is_code=True)
 GO = Problem("p", "Write f.", Language.GO, tests="func TestF() {}", entry_point="f")
 TYPESCRIPT = replace(GO, language=Language.TYPESCRIPT)
+METHOD = Problem("p", "Write f.", Language.PYTHON, tests="assert Solution().f()", entry_point="Solution().f")
 FINISHED = replace(CODE, prompt=f"{STUB}    return x\n", entry_point=None)
 PROSE = Problem("p", "Write a program that prints the first ten primes, one on a line.", Language.CPP)
 STACK = Problem("p", "Write a stack.", Language.JAVA, tests="class Main {}", entry_point="Stack")
@@ -43,6 +44,7 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CODE, "", {"finish_reason": FinishReason.CONTEXT}, None),
         (CODE, f"```python\n{STUB}```", {}, AnswerFault.NO_BODY),
         (CODE, f"```python\n{STUB}    # Your code here\n    pass\n\nprint(f(1))\n```", {}, AnswerFault.NO_BODY),
+        (METHOD, "class Solution:\n    def f(self):\n        pass\n", {}, AnswerFault.NO_BODY),
         (CODE, f"{STUB}\nBecomes:\n{STUB}    return 0\n", {}, None),
         (CODE, f"```python\n{STUB}    passed = x\n```", {}, None),
         (CODE, f"```python\n{STUB}", CUT, None),
