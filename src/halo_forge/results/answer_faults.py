@@ -12,7 +12,9 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from halo_forge._util.text import without_spaces
-from halo_forge.answers.extract import extract_program, with_answer_language
+from halo_forge.answers.extract import extract_program, strip_reasoning, with_answer_language
+from halo_forge.answers.extract.blocks import find_fences, parse_blocks
+from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
@@ -126,16 +128,25 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
     """Whether the token limit came before the end of the code. An answer that lost only its explanation is not cut."""
     if sample.finish_reason is not FinishReason.LENGTH:
         return False
-    if problem.is_tree and problem.suffix is None:  # any block that is still open is one of the answer's edits
-        return verdict.outcome in (Outcome.NO_CODE, Outcome.BAD_EDIT) or sample.text.count("```") % 2 == 1
+    continued = f"{sample.text}\n{_MORE_TEXT}"
+    if problem.is_tree and problem.suffix is None:
+        answer = strip_reasoning(continued) or ""
+        if verdict.outcome is Outcome.NO_CODE or not find_fences(answer):  # an unfenced edit does not show its end
+            return verdict.outcome in (Outcome.NO_CODE, Outcome.BAD_EDIT)
+        blocks, _ = parse_blocks(answer, problem.language)
+        return any(_MORE_TEXT in block.code for block in blocks)  # a block that is still open is one of the edits
     if sample.form is SampleForm.COMPLETION and not is_chat_answer(sample.text):
         return not has_ended(problem, sample.text)
-    if sample.text.rstrip().endswith("``"):  # more text would break this fence
-        return verdict.outcome is Outcome.NO_CODE
 
-    answer = replace(sample, form=SampleForm.SOLUTION, text=f"{sample.text}\n{_MORE_TEXT}")
-    program = extract_program(with_answer_language(problem, answer), answer)
-    return not isinstance(program, str) or _MORE_TEXT in program
+    ends_with_fence = sample.text.rstrip().endswith("``")  # more text would break this fence
+    solution = replace(sample, form=SampleForm.SOLUTION, text=sample.text if ends_with_fence else continued)
+    problem = with_answer_language(problem, solution)
+    program = extract_program(problem, solution)
+    if not isinstance(program, str) or _MORE_TEXT in program:
+        return True
+    function = _tested_function(problem)  # the blocks so far may have only examples or helpers
+    may_lack_function = bool(function) and verdict.outcome is not Outcome.WRONG_ANSWER
+    return may_lack_function and function not in Code(program, problem.language).provided
 
 
 def _repeats_question(problem: Problem, sample: Sample, verdict: Verdict) -> bool:

@@ -174,6 +174,8 @@ def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
     ("text", "is_cut"),
     [
         ("Here it is:\n```python\n", True),
+        ("For example:\n```python\nf(1)\n```\nNow the code:\n```", True),
+        ("```python\ndef g(x):\n    return x\n```\nNow we write f, which", True),
         ("> ```python\n> def f(x):\n>     y = (", True),
         ("> ```python\n> def f(x):\n>     return x\n> ```\n> It returns", False),
         ("def f(x):\n    return x\n\nThis function returns the number that it", False),
@@ -193,3 +195,20 @@ def test_an_example_that_is_cut_after_a_brace_is_not_the_code() -> None:
     for text, is_cut in ((code, True), (code + example, False)):
         one = judged(text, **CUT)
         assert is_code_cut(problem, one.sample, one.verdict) is is_cut
+
+
+@pytest.mark.parametrize(
+    ("text", "outcome", "is_cut"),
+    [
+        ("a.py\n```python\n<<<<<<< SEARCH\nx\n=======\ny\n>>>>>>> REPLACE\n```\nThis works", Outcome.BAD_EDIT, False),
+        ("a.py\n```python\n<<<<<<< SEARCH\nx\n=======\ny", Outcome.BAD_EDIT, True),
+        ("a.py\n<<<<<<< SEARCH\nx\n=======\ny", Outcome.BAD_EDIT, True),
+        ("a.py\n~~~python\nx = (", Outcome.COMPILE_ERROR, True),
+        ("I use a ``` block.\n\na.py\n```python\nx = 1\n```\nThis works", Outcome.WRONG_ANSWER, False),
+        ("First we have to", Outcome.NO_CODE, True),
+    ],
+)
+def test_an_answer_to_a_project_is_cut_only_within_an_edit(text: str, outcome: Outcome, is_cut: bool) -> None:
+    problem = Problem("p", "Fix it.", Language.PYTHON, project=Project(Tree(), ("a.py",), "pytest"))
+    one = judged(text, outcome=outcome, **CUT)
+    assert is_code_cut(problem, one.sample, one.verdict) is is_cut
