@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from halo_forge.answers.extract import extract_code, is_only_reasoning, labelled_language, strip_reasoning
@@ -106,6 +106,7 @@ class Symptoms:
         fault = fault_of(problem, sample, verdict)
         if fault is AnswerFault.CHAT_AS_COMPLETION:  # unlike the other faults, it causes no failure
             self.answer_faults[fault].add(sample)
+            fault = fault_of(problem, replace(sample, form=SampleForm.SOLUTION), verdict)
         if not verdict.passed:
             self._add_failure(problem, sample, verdict, fault)
 
@@ -167,7 +168,7 @@ class Symptoms:
             self.missing_modules[match[1] or match[2]].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
-        elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
+        elif fault is not None:
             self.answer_faults[fault].add(sample)
         elif is_code_cut(problem, sample, verdict):  # a block in the right language may have been next
             self.cut_off.add(sample)

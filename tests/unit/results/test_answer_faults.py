@@ -212,3 +212,8 @@ def test_an_answer_to_a_project_is_cut_only_within_an_edit(text: str, outcome: O
     problem = Problem("p", "Fix it.", Language.PYTHON, project=Project(Tree(), ("a.py",), "pytest"))
     one = judged(text, outcome=outcome, **CUT)
     assert is_code_cut(problem, one.sample, one.verdict) is is_cut
+
+
+def test_a_chat_answer_that_loops_in_place_of_a_completion_needs_no_more_tokens() -> None:
+    found = result([judged(f"```python\n{STUB}{LOOP}", index, **CUT, **COMPLETION) for index in range(5)])
+    assert [caveat.kind for caveat in found.caveats] == ["chat_as_completion", "looping_answers"]
