@@ -144,7 +144,7 @@ class Symptoms:
             if message in self.refusals or len(self.refusals) < _MAX_REFUSALS:
                 self.refusals[message] += 1
         if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
-            if THINK.end in sample.text:
+            if THINK.end in sample.text and strip_reasoning(sample.text) != sample.text:  # a program may quote it
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)

@@ -280,6 +280,7 @@ def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
     ended = judged(PROBLEMS[0], 0, text="Hm.</think>int main() {}")
     cut = judged(PROBLEMS[0], 1, finish_reason=FinishReason.LENGTH)
     assert kinds(result([ended, cut])) == [("perhaps_drafts", 1, 1)]
+    assert kinds(result([judged(PROBLEMS[0], 0, text='auto end = "</think>";'), cut])) == []
     assert "while 1 sample has one" in result([ended, cut]).warnings[0]
     assert kinds(result([ended, judged(PROBLEMS[0], 1, finish_reason=FinishReason.STOP)])) == []
 
