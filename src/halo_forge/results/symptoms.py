@@ -11,7 +11,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from halo_forge.answers.extract import extract_code, is_only_reasoning, labelled_language, strip_reasoning
+from halo_forge.answers.extract import (
+    extract_code,
+    is_only_reasoning,
+    labelled_language,
+    strip_reasoning,
+    with_answer_language,
+)
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
@@ -159,7 +165,10 @@ class Symptoms:
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
-        may_need_package = verdict.outcome is Outcome.RUNTIME_ERROR and may_lack_package(problem, verdict.detail)
+        may_have_crashed = (
+            verdict.outcome is Outcome.RUNTIME_ERROR or problem.custom is not None
+        )  # it only exits with 1
+        may_need_package = may_have_crashed and may_lack_package(problem, verdict.detail)
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
@@ -174,9 +183,12 @@ class Symptoms:
             self.cut_off.add(sample)
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
-        elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
+        elif _lacks_main(problem, sample, verdict):
             self.no_main.add(sample)
-        elif problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR:
+        elif (
+            verdict.outcome is Outcome.COMPILE_ERROR
+            and with_answer_language(problem, sample).language is Language.CSHARP
+        ):
             self.csharp_errors.add(sample)
 
 
@@ -195,6 +207,11 @@ def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
     is_blank_after_thinking = bool(sample.text.strip()) and not (strip_reasoning(sample.text) or "").strip()
     is_cut = sample.finish_reason is FinishReason.LENGTH  # after the thinking, that is the limit of the answer
     return is_only_reasoning(sample.text) or (is_blank_after_thinking and not is_cut)
+
+
+def _lacks_main(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
+    has_go_main = "func main(" in sample.text  # Go's message is the same if only the name of the package is wrong
+    return problem.test_style in WHOLE_PROGRAM_STYLES and not has_go_main and bool(_NO_MAIN.search(verdict.detail))
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

@@ -23,6 +23,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.types import (
     Anomaly,
     Case,
+    CustomTest,
     FinishReason,
     Language,
     LimitOverrides,
@@ -435,6 +436,7 @@ def test_a_missing_package_explains_a_failure_before_a_fault_of_the_answer() -> 
 def test_a_go_package_of_functions_has_no_main() -> None:
     failed = judged(PROBLEMS[0], 0, Outcome.COMPILE_ERROR, "go: no main packages to build")  # "package solution"
     assert kinds(result([failed])) == [("no_main", 1, 1)]
+    assert kinds(result([replace(failed, sample=Sample("p0", 0, "package solution\nfunc main() {}"))])) == []
 
 
 def test_java_misses_its_main_only_when_it_starts() -> None:
@@ -785,3 +787,17 @@ def test_full_feedback_is_not_said_to_have_shown_tests_to_an_answer_without_code
 def test_shown_tests_do_not_mean_that_the_run_had_an_agent() -> None:
     problem = replace(PROBLEMS[0], metadata={SHOWS_TESTS: True})
     assert "an agent can read" in result([judged(problem, 0)], [problem]).caveats[0].what
+
+
+def test_a_package_may_be_missing_under_a_custom_command() -> None:
+    problem = replace(PROBLEMS[0], cases=(), custom=CustomTest("$PYTHON solution.py"))
+    failed = judged(problem, 0, Outcome.WRONG_ANSWER, "ModuleNotFoundError: No module named 'numpy'")
+    assert kinds(result([failed], [problem])) == [("missing_package", 1, 1)]
+
+
+@pytest.mark.parametrize(("asked", "answered"), [(Language.PYTHON, "csharp"), (Language.CSHARP, "python")])
+def test_mcs_is_blamed_by_the_language_that_an_answer_chose(asked: Language, answered: str) -> None:
+    problem = replace(PROBLEMS[0], language=asked, any_language=True)
+    failed = judged(problem, 0, Outcome.COMPILE_ERROR, text=f"```{answered}\nclass A {{\n```")
+    found = summarize(ProblemSet("p", "here", (problem,)), [failed], (1,), RUN | {"tools": {"mcs": "1"}}, 1)
+    assert kinds(found) == [("old_compiler", 1, 1)] * (answered == "csharp")
