@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import chain
@@ -45,7 +45,7 @@ _ERROR_WITH_LIST = re.compile(r"^\S+:\d+:\d+: \w.*(?=:$)", re.MULTILINE)  # "a.g
 _BEFORE_REASON = re.compile(  # an error that Python has handled, Java's wrapper of one, or the number of a case
     r"(?s)\A(?:.*another exception occurred:|.*?ExceptionInInitializerError\n.*?Caused by: |(?:case|test) \d+ of \d+: )"
 )
-_GENERATION_SETTING = re.compile(r"--prompt-style|--agent-format|max[-_]tokens")  # `benchmark score` has none of them
+_GENERATION_SETTING = re.compile(r"--prompt-style|--stop|--agent-format|max[-_]tokens")  # not in `benchmark score`
 
 
 @dataclass(slots=True)
@@ -54,17 +54,19 @@ class FailureReasons:
 
     _samples: int = 0
     _affected: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))  # by normalized reason
-    _examples: dict[str, tuple[str, str]] = field(default_factory=dict)  # that reason in one sample, and its advice
+    _advice: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))  # by normalized reason
+    _examples: dict[tuple[str, str], str] = field(default_factory=dict)  # by that and the advice: one sample's reason
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         self._samples += 1
-        reason = next(_reasons(problem, sample, verdict), None)
-        if reason is None:
+        reason, advice = next(_reasons(problem, sample, verdict), ("", ""))
+        if not reason:
             return
-        key = _normalized(reason[0], problem.entry_point)
+        key = _normalized(reason, problem.entry_point)
         if key in self._affected or len(self._affected) < _MAX_REASONS:
             self._affected[key].add(sample)
-            self._examples[key] = min(reason, self._examples.get(key, reason))  # independent of the order of judging
+            self._advice[key][advice] += 1
+            self._examples[key, advice] = min(reason, self._examples.get((key, advice), reason))  # in any order
 
     def most_common(self, *, has_options: bool = True) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if any. Advice names sampling options if `has_options`."""
@@ -73,7 +75,8 @@ class FailureReasons:
         key, top = by_frequency(self._affected)[0]
         if top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
             return None
-        reason, advice = self._examples[key]
+        advice = max(sorted(self._advice[key]), key=self._advice[key].__getitem__)  # that for most of the samples
+        reason = self._examples[key, advice]
         if not has_options and _GENERATION_SETTING.search(advice):
             advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
@@ -81,7 +84,7 @@ class FailureReasons:
 
 def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tuple[str, str]]:
     """Yield (reason, advice) pairs for a failure, best first. Yields nothing if only the model is at fault."""
-    outcome, own_tokens = verdict.outcome, problem.sampling.max_tokens
+    outcome = verdict.outcome
     is_context_full = Anomaly.CONTEXT_FULL in (sample.anomalies or ())
     if verdict.passed:
         return
@@ -94,9 +97,10 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if outcome is Outcome.NO_CODE and verdict.detail.startswith(NO_CHANGE):
         yield NO_CHANGE, "see in a few samples which files their patches change, if any"
     if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
-        yield "the answer was cut at the token limit, and is no whole program", _more("max_tokens", own_tokens)
+        more_tokens = _more("max_tokens", problem.sampling.max_tokens)
+        yield "the answer was cut at the token limit, and is no whole program", f"unless it loops, {more_tokens}"
     if not sample.text.strip():
-        yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
+        yield "the answer is empty", f"see whether the model's template, {_prompt_option(problem)} and --stop are right"
     if outcome is Outcome.TIME_LIMIT:
         more_time = _more("time_limit", problem.limits.cpu_s)
         yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
@@ -122,6 +126,10 @@ def _more(key: str, own_limit: float | None) -> str:
     return f"give more with {option_of(key)}" if own_limit is None else f"raise the problems' own {key}"
 
 
+def _prompt_option(problem: Problem) -> str:
+    return "--prompt-style" if problem.suffix is None else "--fim-template"
+
+
 def first_reason(detail: str) -> str:
     """The line of a verdict's detail that says why the sample failed; empty if there is none."""
     detail = _BEFORE_REASON.sub("", detail)
@@ -142,7 +150,7 @@ def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> st
     if outcome is not Outcome.COMPILE_ERROR:
         return "check that the prompt asks for what the tests call and a sandbox allows (docs/reference/sandbox.md)"
     if with_answer_language(problem, sample).language in _SCRIPTS:  # no library or flag helps a script to parse
-        cause = "--stop or --prompt-style" if sample.episode is None else "the agent's way of writing files"
+        cause = f"--stop or {_prompt_option(problem)}" if sample.episode is None else "the agent's way of writing files"
         return f"read some answers, and see whether {cause} leaves the code incomplete"
     return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
 

@@ -14,6 +14,7 @@ from halo_forge.types import (
     Case,
     FinishReason,
     Language,
+    LimitOverrides,
     Outcome,
     OutputComparison,
     Problem,
@@ -125,7 +126,7 @@ def test_what_the_sample_says() -> None:
     assert empty.reason == "the answer is empty"
     cut = found(Outcome.NO_CODE, finish=FinishReason.LENGTH)
     assert cut is not None
-    assert "--max-tokens" in cut.advice
+    assert cut.advice == "unless it loops, give more with --max-tokens"
     assert found(Outcome.NO_CODE, text="", finish=FinishReason.LENGTH) == cut, "hidden thinking used all the tokens"
 
 
@@ -289,3 +290,16 @@ def test_no_environment_is_advised_for_a_part_of_a_module_that_is_no_package() -
     failure = found(RUNTIME, "ModuleNotFoundError: No module named 'os.nothing'; 'os' is not a package")
     assert failure is not None
     assert "--python" not in failure.advice
+
+
+def test_the_advice_is_that_for_most_of_the_samples() -> None:
+    failures = FailureReasons()
+    for problem in (PROBLEMS[0], *(replace(problem, limits=LimitOverrides(cpu_s=1)) for problem in PROBLEMS[1:])):
+        failures.add(problem, Sample(problem.id, 0, "code"), Verdict(problem.id, 0, Outcome.TIME_LIMIT, compiled=True))
+    assert "own time_limit" in str(failures.most_common())
+
+
+@pytest.mark.parametrize("text", ["", "code"])
+def test_fill_in_the_middle_has_no_prompt_style_to_change(text: str) -> None:
+    assert "--fim-template" in str(found(COMPILE, "SyntaxError: x", text=text, suffix=""))
+    assert "--" not in str(found(COMPILE, "SyntaxError: x", text=text, suffix="", from_file=True))
