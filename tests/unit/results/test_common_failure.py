@@ -15,6 +15,7 @@ from halo_forge.types import (
     FinishReason,
     Language,
     LimitOverrides,
+    Match,
     Outcome,
     OutputComparison,
     Problem,
@@ -265,6 +266,8 @@ def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) 
 def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> None:
     assert "upper and lower case, and white space" in str(found(WRONG, stdout="total\n{n}"))
     assert "white space" not in str(found(WRONG, stdout="total {n} \n\n")), "these spaces do not count"
+    assert "white space" in str(found(WRONG, stdout="total {n}", comparison=OutputComparison(Match.EXACT)))
+    assert "white space" not in str(found(WRONG, stdout="total\n{n}", comparison=OutputComparison(Match.TOKENS)))
 
 
 @pytest.mark.parametrize(
