@@ -48,11 +48,12 @@ class AfterCodeTally:
             return
         if not (text_after_code := text[len(shortened) :]).strip():
             return
-        if sample.think_tokens:  # the thinking was counted separately, so leave it out of both the count and the text
-            tokens, counted_text = sample.n_tokens - sample.think_tokens, strip_reasoning(text) or text
-        else:
-            tokens, counted_text = sample.n_tokens, (sample.reasoning or "") + text
-        self._tokens += tokens * _estimate_tokens(text_after_code) / _estimate_tokens(counted_text)
+        up_to_end, think_tokens = (sample.reasoning or "") + shortened, sample.think_tokens or 0
+        # If the thinking was counted separately, leave it out of both the count and the text.
+        counted = (strip_reasoning(shortened) or shortened) if think_tokens else up_to_end
+        if len(up_to_end) - len(counted) >= think_tokens:  # else a service hides it, and its streams are read whole
+            share = _estimate_tokens(text_after_code) / _estimate_tokens(counted + text_after_code)
+            self._tokens += share * (sample.n_tokens - think_tokens)
         self._samples += 1
         if program_end.program(shortened) != program_end.program(text):
             self._other_programs += 1

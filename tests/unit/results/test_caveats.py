@@ -801,3 +801,13 @@ def test_mcs_is_blamed_by_the_language_that_an_answer_chose(asked: Language, ans
     failed = judged(problem, 0, Outcome.COMPILE_ERROR, text=f"```{answered}\nclass A {{\n```")
     found = summarize(ProblemSet("p", "here", (problem,)), [failed], (1,), RUN | {"tools": {"mcs": "1"}}, 1)
     assert kinds(found) == [("old_compiler", 1, 1)] * (answered == "csharp")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "saved"), [("", "and ", range(1)), ("<think>hm</think>", "<think>\n", range(80, 96))]
+)
+def test_only_tokens_that_an_early_stop_can_save_are_counted(before: str, after: str, saved: range) -> None:
+    text = f"{before}\n```cpp\nint main() {{ cout << 1; }}\n```\n{after}{'and ' * 200}"
+    found = result([judged(PROBLEMS[0], 0, text=text, n_tokens=100, think_tokens=5)])
+    assert found.after_code is not None
+    assert found.after_code.tokens in saved
