@@ -18,12 +18,10 @@ def has_vacuous_test(tests: str) -> bool:
         return False
     if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
         return False
-    body = tree.body if ast.get_docstring(tree) is None else tree.body[1:]
-    checks = [node for node in body if not isinstance(node, ast.Import | ast.ImportFrom)]
-    if checks and all(map(_prints_comparison, checks)):
+    nodes = list(ast.walk(tree))
+    if _only_prints_comparisons(nodes):
         return True
 
-    nodes = list(ast.walk(tree))
     guarded = _may_raise_on_purpose(nodes)
     for node in nodes:
         match node:
@@ -50,11 +48,21 @@ def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
 
 
 def _is_xfail(decorator: ast.expr) -> bool:
-    return isinstance(decorator, ast.Call) and getattr(decorator.func, "attr", None) == "xfail"
+    mark = decorator.func if isinstance(decorator, ast.Call) else decorator
+    return getattr(mark, "attr", None) in ("xfail", "expectedFailure")
 
 
-def _prints_comparison(node: ast.stmt) -> bool:
-    match node:
-        case ast.Expr(value=ast.Call(func=ast.Name(id="print"), args=[ast.Compare()])):
-            return True
-    return False
+def _only_prints_comparisons(nodes: list[ast.AST]) -> bool:
+    functions = {node.name for node in nodes if isinstance(node, ast.FunctionDef)}
+    prints = False
+    for node in nodes:
+        match node:
+            case ast.Expr(value=ast.Call(func=ast.Name(id="print"), args=[ast.Compare()])):
+                prints = True
+            case ast.Expr(value=ast.Call(func=ast.Name(id=name))) if name in functions:  # check(f)
+                pass
+            case ast.Import() | ast.ImportFrom() | ast.FunctionDef() | ast.Expr(value=ast.Constant()):  # or a docstring
+                pass
+            case ast.stmt():
+                return False
+    return prints
