@@ -165,10 +165,10 @@ class Symptoms:
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
-        may_have_crashed = (
-            verdict.outcome is Outcome.RUNTIME_ERROR or problem.custom is not None
-        )  # it only exits with 1
+        # A custom command exits with 1 after a crash too, which makes it a wrong answer.
+        may_have_crashed = verdict.outcome is Outcome.RUNTIME_ERROR or problem.custom is not None
         may_need_package = may_have_crashed and may_lack_package(problem, verdict.detail)
+        is_compile_error = verdict.outcome is Outcome.COMPILE_ERROR
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
@@ -185,10 +185,7 @@ class Symptoms:
             self.other_languages[problem.language, language].add(sample)
         elif _lacks_main(problem, sample, verdict):
             self.no_main.add(sample)
-        elif (
-            verdict.outcome is Outcome.COMPILE_ERROR
-            and with_answer_language(problem, sample).language is Language.CSHARP
-        ):
+        elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:
             self.csharp_errors.add(sample)
 
 

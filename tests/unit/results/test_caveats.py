@@ -191,8 +191,6 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert (f(1) == 2, 'message')", True),
         ("print(f(1) == 2)\nprint(f(2) == 3)", True),
         ("def test_a():\n    print(f(1) == 2)", True),
-        ("def check(candidate):\n    print(candidate(1) == 2)\ncheck(f)", True),
-        ("def check(candidate):\n    assert candidate(1)\nprint(f(1) == 2)\ncheck(f)", False),
         ("f(1) != 2", True),
         ("f(1) == 2, 'message'", True),
         ("2 == f(1)", True),
@@ -237,6 +235,8 @@ def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
         ("class T:\n    @unittest.expectedFailure\n    def test_a(self):\n        f(1) < 2", False),
         ("@pytest.mark.timeout(1)\ndef test_a():\n    f(1) < 2", True),
         ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
+        ("def check(candidate):\n    print(candidate(1) == 2)\ncheck(f)", True),
+        ("def check(candidate):\n    assert candidate(1)\nprint(f(1) == 2)\ncheck(f)", False),
         ("from checks import *  # the tests are in that module", False),
     ],
 )
