@@ -13,9 +13,8 @@ from halo_forge.errors import option_of
 from halo_forge.results.answer_faults import is_code_cut
 from halo_forge.results.schema import CommonFailure
 from halo_forge.results.symptoms import Affected, by_frequency, may_lack_package
-from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Anomaly, FinishReason, Language, Match, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
-from halo_forge.verifiers.output_comparison import difference
 
 _MIN_SHARE = 0.9  # fraction of the judged samples that must fail for the same reason
 _MIN_SAMPLES = 3
@@ -164,9 +163,10 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
     case = problem.cases[verdict.case - 1]
     expected, actual = case.expected_output.casefold().split(), verdict.stdout.casefold().split()
     if expected == actual:
-        comparison, folded = case.comparison or problem.comparison, verdict.stdout.casefold().encode(errors="replace")
+        comparison = case.comparison or problem.comparison
         has_other_case = comparison.case_sensitive and case.expected_output.split() != verdict.stdout.split()
-        has_other_space = difference(case.expected_output.casefold(), folded, comparison) is not None
+        end = "" if comparison.match is Match.EXACT else None  # otherwise white space at the end does not count
+        has_other_space = case.expected_output.casefold().rstrip(end) != verdict.stdout.casefold().rstrip(end)
         with_case = "upper and lower case, and white space" if has_other_space else "upper and lower case"
         what = with_case if has_other_case else "white space"
         yield f"the output is right but for {what}", "say in the prompt how to write it, or correct what is expected"

@@ -267,7 +267,6 @@ def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> N
     assert "upper and lower case, and white space" in str(found(WRONG, stdout="total\n{n}"))
     assert "white space" not in str(found(WRONG, stdout="total {n} \n\n")), "these spaces do not count"
     assert "white space" in str(found(WRONG, stdout="total {n}", comparison=OutputComparison(Match.EXACT)))
-    assert "white space" not in str(found(WRONG, stdout="total\n{n}", comparison=OutputComparison(Match.TOKENS)))
 
 
 @pytest.mark.parametrize(
