@@ -11,7 +11,10 @@ import zlib
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from halo_forge.answers.extract import extract_program, with_answer_language
+from halo_forge._util.text import without_spaces
+from halo_forge.answers.extract import extract_program, strip_reasoning, with_answer_language
+from halo_forge.answers.extract.blocks import find_fences, parse_blocks
+from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
@@ -111,7 +114,7 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
     if not text or text.isspace():
         has_other_cause = sample.form is SampleForm.PATCH or sample.reasoning  # no file changed, or it only thought
         return None if has_other_cause else AnswerFault.EMPTY
-    if _repeats_question(problem, text, verdict):
+    if _repeats_question(problem, sample, verdict):
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
         return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
@@ -125,22 +128,35 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
     """Whether the token limit came before the end of the code. An answer that lost only its explanation is not cut."""
     if sample.finish_reason is not FinishReason.LENGTH:
         return False
-    if problem.is_tree and problem.suffix is None:  # any block that is still open is one of the answer's edits
-        return verdict.outcome in (Outcome.NO_CODE, Outcome.BAD_EDIT) or sample.text.count("```") % 2 == 1
+    continued = f"{sample.text}\n{_MORE_TEXT}"
+    if problem.is_tree and problem.suffix is None:
+        answer = strip_reasoning(continued) or ""
+        if verdict.outcome is Outcome.NO_CODE or not find_fences(answer):  # an unfenced edit does not show its end
+            return verdict.outcome in (Outcome.NO_CODE, Outcome.BAD_EDIT)
+        blocks, _ = parse_blocks(answer, problem.language)
+        return any(_MORE_TEXT in block.code for block in blocks)  # a block that is still open is one of the edits
     if sample.form is SampleForm.COMPLETION and not is_chat_answer(sample.text):
         return not has_ended(problem, sample.text)
-    if sample.text.rstrip().endswith("``"):  # more text would break this fence
-        return verdict.outcome is Outcome.NO_CODE
 
-    answer = replace(sample, form=SampleForm.SOLUTION, text=f"{sample.text}\n{_MORE_TEXT}")
-    program = extract_program(with_answer_language(problem, answer), answer)
-    return not isinstance(program, str) or _MORE_TEXT in program
+    ends_with_fence = sample.text.rstrip().endswith("``")  # more text would break this fence
+    solution = replace(sample, form=SampleForm.SOLUTION, text=sample.text if ends_with_fence else continued)
+    problem = with_answer_language(problem, solution)
+    program = extract_program(problem, solution)
+    if not isinstance(program, str) or _MORE_TEXT in program:
+        return True
+    function = _tested_function(problem)  # the blocks so far may have only examples or helpers
+    may_lack_function = bool(function) and verdict.outcome is not Outcome.WRONG_ANSWER
+    return may_lack_function and function not in Code(program, problem.language).provided
 
 
-def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
+def _repeats_question(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
+    text = sample.text
     start = text[: 2 * _QUOTED_CHARACTERS].lstrip()
     if problem.prompt_starts_program:  # it is normal to repeat the code, but not the instruction around it
-        return start.startswith(_INSTRUCTION_PREFIXES)
+        if not start.startswith(_INSTRUCTION_PREFIXES):
+            return False
+        program = extract_program(problem, replace(sample, form=SampleForm.SOLUTION))
+        return not isinstance(program, str) or without_spaces(program) in without_spaces(problem.prompt)
     question = problem.prompt[: 2 * _QUOTED_CHARACTERS].strip()[:_QUOTED_CHARACTERS]
     has_no_program = verdict.outcome in _NO_PROGRAM_OUTCOMES and "```" not in text.replace(problem.prompt.strip(), "")
     return has_no_program and bool(question) and start.startswith(question)
@@ -168,12 +184,17 @@ def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
             return False
         last_line = problem.prompt.rstrip().rpartition("\n")[2]
         body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
-    if problem.entry_point is not None and problem.entry_point not in _CLASS.findall(text):
-        name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
+    if (function := _tested_function(problem)) and function not in _CLASS.findall(text):
+        name = f"def {function}" if is_python else f" {function}"
         for occurrence in re.finditer(re.escape(name), text):
             if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
     return bool(body_starts) and all(syntax.empty_body.match(text, start) for start in body_starts)
+
+
+def _tested_function(problem: Problem) -> str:
+    """The name that an answer has to define: ``add`` for ``Solution().add``. It is empty if it is not known."""
+    return (problem.entry_point or "").rpartition(".")[2].removesuffix("()")
 
 
 def has_completion_prompts(run: JSONObject) -> bool:
@@ -209,5 +230,5 @@ def remedy(fault: AnswerFault, result: Result) -> str:
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
-        return f"{completion} lets the model continue the function itself"
+        return f"if the prompts are code, {completion} lets the model continue the function itself"
     return f"if this is a base model, give {completion}"

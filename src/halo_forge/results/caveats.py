@@ -7,6 +7,7 @@ found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts t
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Container, Iterator, Sequence, Sized
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -93,7 +94,7 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     run = _JudgedRun(result, (), symptoms, is_later_try=True)
     for check in (_tries_without_verdict, _mixed_revisions, _full_feedback, _conversation_too_long):
         yield from check(run)
-    for check in (_other_model, _filtered, _refused, _only_reasoning, _cut_off):
+    for check in (_other_model, _several_models, _thought_anyway, _filtered, _refused, _only_reasoning, _cut_off):
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
@@ -195,7 +196,7 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _full_feedback(run: _JudgedRun) -> Iterator[Caveat]:
     if run.result.feedback is Feedback.FULL and run.result.samples.passed < run.result.samples.total:
-        what = "with --feedback full the model saw the hidden tests that it failed, so a later try may pass by copying"
+        what = "--feedback full can show the model hidden tests that it failed, so a later try may pass by copying"
         yield Caveat("full_feedback", what, "--feedback errors keeps them hidden")
 
 
@@ -213,15 +214,17 @@ def _conversation_too_long(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
+    requested = str(run.result.setting("model", "source")).partition("#")[2]  # the model's name may be --model-name
     for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_LISTED]:
-        what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {run.result.setting('model', 'name')}"
+        what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
         yield _on_samples("other_model", affected, what, "load the model that you mean, and start over with --fresh")
 
 
 def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
-    models = by_frequency(run.symptoms.models)
-    if len(models) > 1 and not run.symptoms.other_models:
-        named = ", ".join(f"{affected.samples} by {name}" for name, affected in models[:_MAX_LISTED])
+    of_first_tries = Counter(run.result.answered_by if run.is_later_try else {})
+    models = of_first_tries + Counter({name: each.samples for name, each in by_frequency(run.symptoms.models)})
+    if len(models) > max(1, len(of_first_tries)) and not run.symptoms.other_models:
+        named = ", ".join(f"{samples} by {name}" for name, samples in models.most_common(_MAX_LISTED))
         what = f"the samples come from {len(models)} versions or providers of the model ({named})"
         advice = "name one version, and choose a gateway's provider with --request-field"
         yield Caveat("several_models", what, advice, run.result.total, run.result.samples.total)
@@ -256,10 +259,8 @@ def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _visible_tests(run: _JudgedRun) -> Iterator[Caveat]:
     if visible := [problem for problem in run.problems if problem.metadata.get(SHOWS_TESTS)]:
-        what = (
-            f"in {len(visible)} of {pluralise(len(run.problems), 'task')}, the agent could read and run the tests that "
-            "judge it (--show-tests)"
-        )
+        tasks = f"{len(visible)} of {pluralise(len(run.problems), 'task')}"
+        what = f"in {tasks}, an agent can read and run the tests that judge it (--show-tests)"
         yield run.problem_caveat(VISIBLE_TESTS, visible, what, "read some patches, which may fit only those tests")
 
 
@@ -379,7 +380,8 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn about failed episodes that a limit or the agent program ended early, since another setting may help."""
     if (agent := run.result.agent) is None:
         return
-    other_format = "tools" if run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT else "text"
+    has_text_format = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    other_format = "tools if the engine has tool calls" if has_text_format else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
         fix_format = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"

@@ -8,10 +8,16 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from halo_forge.answers.extract import extract_code, is_only_reasoning, labelled_language, strip_reasoning
+from halo_forge.answers.extract import (
+    extract_code,
+    is_only_reasoning,
+    labelled_language,
+    strip_reasoning,
+    with_answer_language,
+)
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
@@ -106,6 +112,7 @@ class Symptoms:
         fault = fault_of(problem, sample, verdict)
         if fault is AnswerFault.CHAT_AS_COMPLETION:  # unlike the other faults, it causes no failure
             self.answer_faults[fault].add(sample)
+            fault = fault_of(problem, replace(sample, form=SampleForm.SOLUTION), verdict)
         if not verdict.passed:
             self._add_failure(problem, sample, verdict, fault)
 
@@ -131,10 +138,11 @@ class Symptoms:
         anomalies = sample.anomalies or ()
         for anomaly in anomalies:
             self.anomalies[anomaly].add(sample)
-        if sample.model is not None:
-            self.models[sample.model].add(sample)
-            if Anomaly.OTHER_MODEL in anomalies:
-                self.other_models[sample.model].add(sample)
+        steps = () if sample.episode is None else sample.episode.steps
+        for model in filter(None, {sample.model, *(step.model for step in steps)}):
+            self.models[model].add(sample)
+        if sample.model is not None and Anomaly.OTHER_MODEL in anomalies:
+            self.other_models[sample.model].add(sample)
 
         if sample.refusal is not None or sample.finish_reason is FinishReason.REFUSED:
             message = sample.refusal or "its message is not known"  # as for samples from a file
@@ -142,7 +150,7 @@ class Symptoms:
             if message in self.refusals or len(self.refusals) < _MAX_REFUSALS:
                 self.refusals[message] += 1
         if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
-            if THINK.end in sample.text:
+            if THINK.end in sample.text and strip_reasoning(sample.text) != sample.text:  # a program may quote it
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
@@ -157,7 +165,10 @@ class Symptoms:
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
-        may_need_package = verdict.outcome is Outcome.RUNTIME_ERROR and may_lack_package(problem, verdict.detail)
+        # A custom command exits with 1 after a crash too, which makes it a wrong answer.
+        may_have_crashed = verdict.outcome is Outcome.RUNTIME_ERROR or problem.custom is not None
+        may_need_package = may_have_crashed and may_lack_package(problem, verdict.detail)
+        is_compile_error = verdict.outcome is Outcome.COMPILE_ERROR
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
@@ -166,15 +177,15 @@ class Symptoms:
             self.missing_modules[match[1] or match[2]].add(sample)
         elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             pass  # it is among the `anomalies`, and a higher token limit would not help
-        elif fault is not None and fault is not AnswerFault.CHAT_AS_COMPLETION:
+        elif fault is not None:
             self.answer_faults[fault].add(sample)
         elif is_code_cut(problem, sample, verdict):  # a block in the right language may have been next
             self.cut_off.add(sample)
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
-        elif problem.test_style in WHOLE_PROGRAM_STYLES and _NO_MAIN.search(verdict.detail):
+        elif _lacks_main(problem, sample, verdict):
             self.no_main.add(sample)
-        elif problem.language is Language.CSHARP and verdict.outcome is Outcome.COMPILE_ERROR:
+        elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:
             self.csharp_errors.add(sample)
 
 
@@ -193,6 +204,11 @@ def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
     is_blank_after_thinking = bool(sample.text.strip()) and not (strip_reasoning(sample.text) or "").strip()
     is_cut = sample.finish_reason is FinishReason.LENGTH  # after the thinking, that is the limit of the answer
     return is_only_reasoning(sample.text) or (is_blank_after_thinking and not is_cut)
+
+
+def _lacks_main(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
+    has_go_main = "func main(" in sample.text  # Go's message is the same if only the name of the package is wrong
+    return problem.test_style in WHOLE_PROGRAM_STYLES and not has_go_main and bool(_NO_MAIN.search(verdict.detail))
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

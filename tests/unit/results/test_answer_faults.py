@@ -23,6 +23,7 @@ CODE = Problem("p", STUB, Language.PYTHON, tests="assert f(1)", entry_point="f",
 CPP = Problem("p", "int f(int x) {\n", Language.CPP, tests="}", entry_point="f", prompt_is_code=True)
 GO = Problem("p", "Write f.", Language.GO, tests="func TestF() {}", entry_point="f")
 TYPESCRIPT = replace(GO, language=Language.TYPESCRIPT)
+METHOD = Problem("p", "Write f.", Language.PYTHON, tests="assert Solution().f()", entry_point="Solution().f")
 FINISHED = replace(CODE, prompt=f"{STUB}    return x\n", entry_point=None)
 PROSE = Problem("p", "Write a program that prints the first ten primes, one on a line.", Language.CPP)
 STACK = Problem("p", "Write a stack.", Language.JAVA, tests="class Main {}", entry_point="Stack")
@@ -43,6 +44,7 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (CODE, "", {"finish_reason": FinishReason.CONTEXT}, None),
         (CODE, f"```python\n{STUB}```", {}, AnswerFault.NO_BODY),
         (CODE, f"```python\n{STUB}    # Your code here\n    pass\n\nprint(f(1))\n```", {}, AnswerFault.NO_BODY),
+        (METHOD, "class Solution:\n    def f(self):\n        pass\n", {}, AnswerFault.NO_BODY),
         (CODE, f"{STUB}\nBecomes:\n{STUB}    return 0\n", {}, None),
         (CODE, f"```python\n{STUB}    passed = x\n```", {}, None),
         (CODE, f"```python\n{STUB}", CUT, None),
@@ -78,6 +80,7 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (replace(CODE, suffix="    return x\n"), "", COMPLETION, None),
         (CODE, LOOP, {}, None),
         (CODE, COMPLETE_FUNCTION.format(language="Python", code=STUB), {}, AnswerFault.REPEATS_PROMPT),
+        (CODE, COMPLETE_FUNCTION.format(language="Python", code=f"```python\n{STUB}    return 0\n```"), {}, None),
         (PROSE, PROSE.prompt, {}, AnswerFault.REPEATS_PROMPT),
         (PROSE, f"// {PROSE.prompt}\nint main() {{", {}, None),
         (CODE, f"Sure!\n```python\n{STUB}    return x\n```", COMPLETION, AnswerFault.CHAT_AS_COMPLETION),
@@ -104,7 +107,7 @@ def test_a_fault_is_reported_if_many_samples_have_it(faulty: int, total: int, is
     ("text", "style", "revision", "advice"),
     [
         (STUB, "chat", 1, f"--prompt-revision {PROMPT_REVISION}"),
-        (STUB, "chat", 2, "--prompt-style completion"),
+        (STUB, "chat", 2, "if the prompts are code, --prompt-style completion"),
         ("", "completion", 1, f"--prompt-revision {PROMPT_REVISION}"),
         ("", "completion", 2, "--prompt-style chat"),
         ("", "chat", 1, "--prompt-style completion"),
@@ -171,6 +174,8 @@ def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
     ("text", "is_cut"),
     [
         ("Here it is:\n```python\n", True),
+        ("For example:\n```python\nf(1)\n```\nNow the code:\n```", True),
+        ("```python\ndef g(x):\n    return x\n```\nNow we write f, which", True),
         ("> ```python\n> def f(x):\n>     y = (", True),
         ("> ```python\n> def f(x):\n>     return x\n> ```\n> It returns", False),
         ("def f(x):\n    return x\n\nThis function returns the number that it", False),
@@ -190,3 +195,25 @@ def test_an_example_that_is_cut_after_a_brace_is_not_the_code() -> None:
     for text, is_cut in ((code, True), (code + example, False)):
         one = judged(text, **CUT)
         assert is_code_cut(problem, one.sample, one.verdict) is is_cut
+
+
+@pytest.mark.parametrize(
+    ("text", "outcome", "is_cut"),
+    [
+        ("a.py\n```python\n<<<<<<< SEARCH\nx\n=======\ny\n>>>>>>> REPLACE\n```\nThis works", Outcome.BAD_EDIT, False),
+        ("a.py\n```python\n<<<<<<< SEARCH\nx\n=======\ny", Outcome.BAD_EDIT, True),
+        ("a.py\n<<<<<<< SEARCH\nx\n=======\ny", Outcome.BAD_EDIT, True),
+        ("a.py\n~~~python\nx = (", Outcome.COMPILE_ERROR, True),
+        ("I use a ``` block.\n\na.py\n```python\nx = 1\n```\nThis works", Outcome.WRONG_ANSWER, False),
+        ("First we have to", Outcome.NO_CODE, True),
+    ],
+)
+def test_an_answer_to_a_project_is_cut_only_within_an_edit(text: str, outcome: Outcome, is_cut: bool) -> None:
+    problem = Problem("p", "Fix it.", Language.PYTHON, project=Project(Tree(), ("a.py",), "pytest"))
+    one = judged(text, outcome=outcome, **CUT)
+    assert is_code_cut(problem, one.sample, one.verdict) is is_cut
+
+
+def test_a_chat_answer_that_loops_in_place_of_a_completion_needs_no_more_tokens() -> None:
+    found = result([judged(f"```python\n{STUB}{LOOP}", index, **CUT, **COMPLETION) for index in range(5)])
+    assert [caveat.kind for caveat in found.caveats] == ["chat_as_completion", "looping_answers"]

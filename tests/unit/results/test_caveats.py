@@ -10,6 +10,7 @@ from rich.console import Console
 
 from halo_forge.comparison.resources import RESOURCES
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.report.agent_text import effort_lines
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.results.caveats import caveats_of
@@ -22,6 +23,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.types import (
     Anomaly,
     Case,
+    CustomTest,
     FinishReason,
     Language,
     LimitOverrides,
@@ -188,6 +190,7 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
         ("assert f(0) == 1\ndef test_b():\n    f(1) == 2", True),
         ("assert (f(1) == 2, 'message')", True),
         ("print(f(1) == 2)\nprint(f(2) == 3)", True),
+        ("def test_a():\n    print(f(1) == 2)", True),
         ("f(1) != 2", True),
         ("f(1) == 2, 'message'", True),
         ("2 == f(1)", True),
@@ -228,8 +231,12 @@ def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
         ("def less():\n    f(1) < 2\nfor one in [less]:\n    with raises(TypeError):\n        one()", False),
         ("def less():\n    f(1) < 2\ndef both():\n    less()\nwith raises(TypeError):\n    both()", False),
         ("@pytest.mark.xfail(raises=TypeError, strict=True)\ndef test_a():\n    f(1) < 2", False),
+        ("@pytest.mark.xfail\ndef test_a():\n    f(1) < 2", False),
+        ("class T:\n    @unittest.expectedFailure\n    def test_a(self):\n        f(1) < 2", False),
         ("@pytest.mark.timeout(1)\ndef test_a():\n    f(1) < 2", True),
         ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
+        ("def check(candidate):\n    print(candidate(1) == 2)\ncheck(f)", True),
+        ("def check(candidate):\n    assert candidate(1)\nprint(f(1) == 2)\ncheck(f)", False),
         ("from checks import *  # the tests are in that module", False),
     ],
 )
@@ -279,6 +286,7 @@ def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
     ended = judged(PROBLEMS[0], 0, text="Hm.</think>int main() {}")
     cut = judged(PROBLEMS[0], 1, finish_reason=FinishReason.LENGTH)
     assert kinds(result([ended, cut])) == [("perhaps_drafts", 1, 1)]
+    assert kinds(result([judged(PROBLEMS[0], 0, text='auto end = "</think>";'), cut])) == []
     assert "while 1 sample has one" in result([ended, cut]).warnings[0]
     assert kinds(result([ended, judged(PROBLEMS[0], 1, finish_reason=FinishReason.STOP)])) == []
 
@@ -433,6 +441,7 @@ def test_a_missing_package_explains_a_failure_before_a_fault_of_the_answer() -> 
 def test_a_go_package_of_functions_has_no_main() -> None:
     failed = judged(PROBLEMS[0], 0, Outcome.COMPILE_ERROR, "go: no main packages to build")  # "package solution"
     assert kinds(result([failed])) == [("no_main", 1, 1)]
+    assert kinds(result([replace(failed, sample=Sample("p0", 0, "package solution\nfunc main() {}"))])) == []
 
 
 def test_java_misses_its_main_only_when_it_starts() -> None:
@@ -572,7 +581,7 @@ def test_another_agent_format_is_advised_only_in_a_way_that_is_accepted() -> Non
     samples = [judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, episode=broken)]
     assert "--" not in of_a_function(samples).caveats[0].advice  # it cannot call tools
     with_config = result(samples, agent={"format": "text", "prompts": "mini-swe-agent 0"})
-    assert "an --agent-config for that format" in with_config.caveats[0].advice
+    assert "if the engine has tool calls, or an --agent-config for that format" in with_config.caveats[0].advice
 
 
 def test_a_training_is_not_told_to_continue_its_episodes_because_it_refuses_another_step_limit() -> None:
@@ -744,3 +753,66 @@ def test_a_failed_import_that_was_only_printed_is_no_missing_package(link: str, 
 def test_the_thinking_in_an_older_result_of_a_file_may_have_been_cut() -> None:
     stored = {"pass_at_k": {}, "tokens": {"thinking_cut": 1}, "run": RUN}
     assert caveats_of(Result.model_validate(stored))[0].advice == "sample them again with a higher token limit"
+
+
+def test_another_model_is_named_beside_the_requested_one_and_not_its_label() -> None:
+    run = {**RUN, "model": {"name": "baseline", "source": "http://localhost/v1#qwen"}}
+    samples = all_right(model="llama", anomalies=(Anomaly.OTHER_MODEL,))
+    (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, 20).caveats
+    assert caveat.what.endswith("llama, not qwen")
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        ({"model": "v1"}, []),
+        ({"model": "v2"}, ["several_models_later"]),
+        ({"anomalies": (Anomaly.THOUGHT_ANYWAY,)}, ["thought_anyway_later"]),
+    ],
+)
+def test_the_replies_of_later_tries_are_checked_too(later: dict[str, Any], expected: list[str]) -> None:
+    found = with_second_try(judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, model="v1"), judged(PROBLEMS[0], 0, **later))
+    assert [caveat.kind for caveat in found.caveats] == expected
+
+
+def test_the_model_may_change_within_an_episode() -> None:
+    episode = Episode(AgentFormat.TEXT, "", "", (Step("ls", model="v1"), Step("Done.", model="v2")), Ending.FINISHED)
+    assert kinds(result([judged(PROBLEMS[0], 0, model="v1", episode=episode)])) == [("several_models", 1, 1)]
+
+
+def test_full_feedback_is_not_said_to_have_shown_tests_to_an_answer_without_code() -> None:
+    first = judged(PROBLEMS[0], 0, Outcome.NO_CODE, text="No.")
+    found = summarize(
+        ProblemSet("p", "here", (PROBLEMS[0],)), [first], (1,), {**RUN, "tries": 2, "feedback": "full"}, 1
+    )
+    (caveat,) = with_tries(found, PROBLEMS, [(2, first)], None).caveats
+    assert caveat.what.startswith("--feedback full can show")
+
+
+def test_shown_tests_do_not_mean_that_the_run_had_an_agent() -> None:
+    problem = replace(PROBLEMS[0], metadata={SHOWS_TESTS: True})
+    assert "an agent can read" in result([judged(problem, 0)], [problem]).caveats[0].what
+
+
+def test_a_package_may_be_missing_under_a_custom_command() -> None:
+    problem = replace(PROBLEMS[0], cases=(), custom=CustomTest("$PYTHON solution.py"))
+    failed = judged(problem, 0, Outcome.WRONG_ANSWER, "ModuleNotFoundError: No module named 'numpy'")
+    assert kinds(result([failed], [problem])) == [("missing_package", 1, 1)]
+
+
+@pytest.mark.parametrize(("asked", "answered"), [(Language.PYTHON, "csharp"), (Language.CSHARP, "python")])
+def test_mcs_is_blamed_by_the_language_that_an_answer_chose(asked: Language, answered: str) -> None:
+    problem = replace(PROBLEMS[0], language=asked, any_language=True)
+    failed = judged(problem, 0, Outcome.COMPILE_ERROR, text=f"```{answered}\nclass A {{\n```")
+    found = summarize(ProblemSet("p", "here", (problem,)), [failed], (1,), RUN | {"tools": {"mcs": "1"}}, 1)
+    assert kinds(found) == [("old_compiler", 1, 1)] * (answered == "csharp")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "saved"), [("", "and ", range(1)), ("<think>hm</think>", "<think>\n", range(80, 96))]
+)
+def test_only_tokens_that_an_early_stop_can_save_are_counted(before: str, after: str, saved: range) -> None:
+    text = f"{before}\n```cpp\nint main() {{ cout << 1; }}\n```\n{after}{'and ' * 200}"
+    found = result([judged(PROBLEMS[0], 0, text=text, n_tokens=100, think_tokens=5)])
+    assert found.after_code is not None
+    assert found.after_code.tokens in saved
