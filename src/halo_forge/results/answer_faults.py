@@ -14,7 +14,6 @@ from enum import StrEnum
 from halo_forge._util.text import without_spaces
 from halo_forge.answers.extract import extract_program, strip_reasoning, with_answer_language
 from halo_forge.answers.extract.blocks import find_fences, parse_blocks
-from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
@@ -125,7 +124,7 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
 
 
 def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
-    """Whether the token limit came before the end of the code. An answer that lost only its explanation is not cut."""
+    """Whether the token limit came within the code, or before any. Text after a closed block counts as explanation."""
     if sample.finish_reason is not FinishReason.LENGTH:
         return False
     continued = f"{sample.text}\n{_MORE_TEXT}"
@@ -140,13 +139,8 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
 
     ends_with_fence = sample.text.rstrip().endswith("``")  # more text would break this fence
     solution = replace(sample, form=SampleForm.SOLUTION, text=sample.text if ends_with_fence else continued)
-    problem = with_answer_language(problem, solution)
-    program = extract_program(problem, solution)
-    if not isinstance(program, str) or _MORE_TEXT in program:
-        return True
-    function = _tested_function(problem)  # the blocks so far may have only examples or helpers
-    may_lack_function = bool(function) and verdict.outcome is not Outcome.WRONG_ANSWER
-    return may_lack_function and function not in Code(program, problem.language).provided
+    program = extract_program(with_answer_language(problem, solution), solution)
+    return not isinstance(program, str) or _MORE_TEXT in program
 
 
 def _repeats_question(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
@@ -184,17 +178,13 @@ def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
             return False
         last_line = problem.prompt.rstrip().rpartition("\n")[2]
         body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
-    if (function := _tested_function(problem)) and function not in _CLASS.findall(text):
+    function = (problem.entry_point or "").rpartition(".")[2].removesuffix("()")  # add, for Solution().add
+    if function and function not in _CLASS.findall(text):
         name = f"def {function}" if is_python else f" {function}"
         for occurrence in re.finditer(re.escape(name), text):
             if (signature := syntax.signature.match(text, occurrence.end())) is not None:
                 body_starts.append(signature.end())
     return bool(body_starts) and all(syntax.empty_body.match(text, start) for start in body_starts)
-
-
-def _tested_function(problem: Problem) -> str:
-    """The name that an answer has to define: ``add`` for ``Solution().add``. It is empty if it is not known."""
-    return (problem.entry_point or "").rpartition(".")[2].removesuffix("()")
 
 
 def has_completion_prompts(run: JSONObject) -> bool:

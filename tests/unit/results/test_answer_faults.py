@@ -174,8 +174,7 @@ def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
     ("text", "is_cut"),
     [
         ("Here it is:\n```python\n", True),
-        ("For example:\n```python\nf(1)\n```\nNow the code:\n```", True),
-        ("```python\ndef g(x):\n    return x\n```\nNow we write f, which", True),
+        ("```python\ndef g(x):\n    return x\n```\nThe function g returns", False),  # more tokens won't rename it
         ("> ```python\n> def f(x):\n>     y = (", True),
         ("> ```python\n> def f(x):\n>     return x\n> ```\n> It returns", False),
         ("def f(x):\n    return x\n\nThis function returns the number that it", False),
