@@ -27,7 +27,7 @@ from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCou
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
-from halo_forge.runs.identity import problem_hashes, stored_hashes
+from halo_forge.runs.identity import Hashes, prompt_hash, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import OLD_VERDICTS_NOTE
@@ -128,7 +128,6 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
         if result.stem == safe_name(_name_in_run(result, name) + program, problems.name):
             paths.insert(0, result)
 
-    prompts = problem_hashes(problems)["prompts"]
     runs = []
     for path in paths:
         with suppress(StoreError, OSError):
@@ -136,12 +135,20 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             identity = read_identity(run) or {}
             # Resuming checks everything else, but only the prompts of the first look.
             older = earlier_problems(run, identity, problems, spec)
-            stored = (older.hashes if older and older.hashes else stored_hashes(identity))["prompts"]
-            has_same_prompts = all(stored[key] == prompts[key] for key in stored.keys() & prompts)
+            stored = older.hashes if older and older.hashes else stored_hashes(identity)
+            has_same_prompts = all(_is_asked_alike(problem, stored) for problem in problems.problems)
             set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
             if safe_name(set_name) == safe_name(problems.name) and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
+
+
+def _is_asked_alike(problem: Problem, stored: Hashes) -> bool:
+    """Whether a run's samples of `problem`, if it has any, answer the task that a model would get now."""
+    # A prompt's hash lacks the files that an agent sees, and the names from the tests that are added to the prompt.
+    if problem.is_tree or (problem.tests is not None and not problem.prompt_starts_program):
+        return stored["hashes"].get(problem.id) in (None, problem.hash)
+    return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
 
 
 def _name_in_run(result: Path, name: str) -> str:
