@@ -22,7 +22,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of, is_about_later_tries
-from halo_forge.results.revisions import has_other_revision, revisions_of
+from halo_forge.results.revisions import revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
@@ -36,9 +36,11 @@ from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
+from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Event, Listener, Note, Progress
+from halo_forge.version import JUDGE_REVISION
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -81,10 +83,8 @@ class SampledModel:
             original = quote_path(str(earlier.result))
             try:
                 _copy_run(earlier, own)
-                # Later stages count too, because a resumed decision no longer knows that its run is a copy.
-                stored = stored_hashes(read_identity(own) or {})["hashes"]
-                has_other_tests = any(stored.get(problem.id, problem.hash) != problem.hash for problem in self.problems)
-                result = self._resume_with_current_verdicts(settings | ({"rejudge": True} if has_other_tests else {}))
+                rejudge = self.spec.rejudge or self._has_outdated_verdicts(own)
+                result = self._resume_with_current_verdicts(settings | {"rejudge": rejudge})
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
@@ -100,11 +100,19 @@ class SampledModel:
                 return result
         return None
 
+    def _has_outdated_verdicts(self, copy: RunFiles) -> bool:
+        """Later stages count too, because a resumed decision no longer knows that its run is a copy."""
+        stored = stored_hashes(read_identity(copy) or {})["hashes"]
+        if any(stored.get(problem.id, problem.hash) != problem.hash for problem in self.problems):
+            return True
+        lines = (line for run in (copy, *copy.of_all_tries()) for line in intact_lines(run.samples, decode_line))
+        return any(line.get("judge_revision") != JUDGE_REVISION for line in lines)
+
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
-        """Resume the run. Judge its answers again if their verdicts came from other settings or judge revisions."""
+        """Resume the run. Judge its answers again if `settings` say so, or its verdicts came from other settings."""
         with suppress(JudgedDifferently):
             result = self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
-            if not (settings.get("rejudge") or has_other_revision(result)):
+            if not settings["rejudge"]:
                 return result
         return self._execute(settings | {"rejudge": True})
 

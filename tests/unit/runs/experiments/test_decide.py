@@ -898,3 +898,13 @@ def test_an_earlier_run_is_not_reused_if_the_tests_may_have_asked_for_another_na
     assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
     write_problems("a", tests="assert plus(1) == 1", **python)
     assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
+
+
+def test_copied_verdicts_of_an_old_judge_are_replaced_before_a_look_needs_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("ids.txt").write_text(max(IDS, key=lambda name: hashlib.sha256(f"0\0{name}".encode()).digest()))
+    run(model=BAD, samples=1, output=None, only="ids.txt")
+    earlier = "results/bad-p.samples.jsonl"
+    write_lines(earlier, [line | {"judge_revision": 1} for line in read_lines(earlier)])
+    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: (Look(7, 1, 0.05),))
+    decided(BAD, SAME, output="out")
+    assert {line["judge_revision"] for line in read_lines("out/bad.samples.jsonl")} == {JUDGE_REVISION}
