@@ -29,8 +29,9 @@ from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
 from halo_forge.runs.identity import Hashes, prompt_hash, stored_hashes
 from halo_forge.runs.inputs import id_file
-from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.outputs import safe_name, write_file
 from halo_forge.runs.publish import OLD_VERDICTS_NOTE
+from halo_forge.runs.resume import start_over
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
@@ -64,6 +65,12 @@ class SampledModel:
     _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
     _is_copy: bool = field(default=False, init=False)
 
+    def start_over(self) -> None:
+        """Apply ``--fresh`` now. The run's record, even an empty one, keeps a resumed decision from copying a run."""
+        self.spec = start_over(self.spec)
+        if not (record := RunFiles.of(Path(str(self.spec.output))).run).exists():
+            write_file(record, b"")
+
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""
         with id_file(ids) as only:
@@ -76,7 +83,7 @@ class SampledModel:
     def _reuse_earlier_run(self, settings: dict[str, Any]) -> Result | None:
         """Resume a copy of the first earlier run that fits; ``None`` if none does, or the model has a run already."""
         own = RunFiles.of(Path(str(self.spec.output)))
-        if self.spec.fresh or any(file.exists() for file in (*own.all(), own.tries)):
+        if any(file.exists() for file in (*own.all(), own.tries)):
             return None
 
         for earlier in self.earlier:

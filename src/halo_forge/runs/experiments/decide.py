@@ -46,7 +46,7 @@ from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
+from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
@@ -96,7 +96,7 @@ def decide(
         set_aside(design.folder / DECISION_FILE)
         for side in design.sides:
             if isinstance(side, SampledModel):
-                side.spec = start_over(side.spec)
+                side.start_over()
 
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):

@@ -908,3 +908,14 @@ def test_copied_verdicts_of_an_old_judge_are_replaced_before_a_look_needs_them(m
     monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: (Look(7, 1, 0.05),))
     decided(BAD, SAME, output="out")
     assert {line["judge_revision"] for line in read_lines("out/bad.samples.jsonl")} == {JUDGE_REVISION}
+
+
+def test_a_fresh_decision_that_stops_at_its_baseline_copies_no_earlier_run() -> None:
+    def stop(messages: object) -> str:
+        raise UserError("stopped")
+
+    run(model=SAME, samples=1, output=None)
+    settings = {"model_name": ["f", "same"], "max_samples": 1}
+    assert refusal(decided, stop, SAME, fresh=True, **settings) == "stopped"
+    _, events = decided(lambda messages: NO_CODE, SAME, **settings)
+    assert not any("results/" in note for note in events.notes)
