@@ -105,6 +105,9 @@ def decide(
         for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
+            if settings.model_name:  # `side.name` is made safe for files
+                model = {**as_object(result.setting("model")), "name": settings.model_name[len(results)]}
+                result = result.model_copy(update={"run": result.run | {"model": model}})
             results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result)
         problem_ids = _comparable_problems(results)
@@ -195,9 +198,6 @@ def _prepare(
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
-            if settings.model_name:
-                model = {**as_object(entry.setting("model")), "name": name}
-                entry = entry.model_copy(update={"run": entry.run | {"model": model}})
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)

@@ -741,8 +741,8 @@ def test_a_problem_of_a_later_look_may_have_changed_since_an_earlier_run(
 
 def test_a_stored_baseline_gets_its_given_name_and_only_its_first_tries_count() -> None:
     run(model=BAD, samples=1, tries=2, output="bad.json")
-    decision, _ = decided("bad.json", SAME, model_name=["old", "new"])
-    assert (decision.baseline.name, decision.candidate.name) == ("old", "new")
+    decision, _ = decided("bad.json", SAME, model_name=["old one", "C++"])
+    assert (decision.baseline.name, decision.candidate.name) == ("old one", "C++")
     assert (decision.baseline.max_tries, decision.comparison.remarks) == (1, ())
 
 
