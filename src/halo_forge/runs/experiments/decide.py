@@ -58,6 +58,8 @@ from halo_forge.version import PROMPT_REVISION
 
 DECISION_FILE = "decision.json"
 _MIN_JUDGED_SHARE = 0.9  # the fraction of a look's samples that must have a verdict
+_MAX_NAME_BYTES = 255  # of a file or folder
+_MAX_STEM_BYTES = _MAX_NAME_BYTES - len(".generated.jsonl")  # the longest extension of a run's files
 Contender = SampledModel | StoredResult
 _Entry = Result | RunSpec  # one of the two models as the user named it: a stored result, or a run to sample
 
@@ -290,9 +292,15 @@ def _model_names(
         # A run identifies a server's model only by name. Without the address in the file name, a later decision
         # between other servers would reuse these samples.
         names = [name + _server_suffix(entry) for name, entry in zip(names, entries, strict=True)]
-    first, second = (safe_name(name) for name in user_names or names)
+    first, second = (_shortened(safe_name(name), _MAX_STEM_BYTES) for name in user_names or names)
     is_reserved = any(f"{name}.json" == DECISION_FILE or name.endswith(".run") for name in (first, second))
     return [f"{first}-a", f"{second}-b"] if first == second or is_reserved else [first, second]
+
+
+def _shortened(name: str, max_bytes: int) -> str:
+    """`name`, or its start and a hash if it is too long for a file, as a list of servers may be."""
+    encoded = os.fsencode(name)
+    return name if len(encoded) <= max_bytes else f"{name[:50]}-{hashlib.sha256(encoded).hexdigest()[:8]}"
 
 
 def _server_suffix(entry: _Entry) -> str:
@@ -305,7 +313,7 @@ def _server_suffix(entry: _Entry) -> str:
 
 def _output_folder(output: str | Path | None, name: str) -> Path:
     if output is None:
-        return Path("results", name)
+        return Path("results", _shortened(name, _MAX_NAME_BYTES))
     folder = Path(output)
     is_file_name = folder.suffix == ".json" and not str(output).endswith("/")
     if output in ("-", "") or ((is_file_name or os.path.exists(folder)) and not os.path.isdir(folder)):

@@ -919,3 +919,10 @@ def test_a_fresh_decision_that_stops_at_its_baseline_copies_no_earlier_run() -> 
     assert refusal(decided, stop, SAME, fresh=True, **settings) == "stopped"
     _, events = decided(lambda messages: NO_CODE, SAME, **settings)
     assert not any("results/" in note for note in events.notes)
+
+
+@pytest.mark.parametrize("length", [150, 300])
+def test_long_names_are_shortened_for_files(length: int) -> None:
+    Path("results/decide-a-vs-b-p").mkdir(parents=True)
+    plan = planned(BAD, SAME, model_name=["x" * length + "1", "x" * length + "2"])
+    assert len({one.output for one in plan.runs}) == 2
