@@ -93,12 +93,14 @@ def decide(
     """
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
+    sampled = [side for side in design.sides if isinstance(side, SampledModel)]
+    for spec in (side.spec for side in sampled if not callable(side.spec.model)):  # so that the check can open them
+        download_model(find_model(str(spec.model), spec.engine), listener, cancel)
     listener(Planned(_checked_plan(design, listener, cancel)))
     if settings.fresh:  # all at once, since a decision that stops at its baseline is resumed without --fresh
         set_aside(design.folder / DECISION_FILE)
-        for side in design.sides:
-            if isinstance(side, SampledModel):
-                side.start_over()
+        for model in sampled:
+            model.start_over()
 
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
@@ -108,8 +110,8 @@ def decide(
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
             if settings.model_name:  # `side.name` is made safe for files
-                model = {**as_object(result.setting("model")), "name": settings.model_name[len(results)]}
-                result = result.model_copy(update={"run": result.run | {"model": model}})
+                renamed = {**as_object(result.setting("model")), "name": settings.model_name[len(results)]}
+                result = result.model_copy(update={"run": result.run | {"model": renamed}})
             results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result)
         problem_ids = _comparable_problems(results)
@@ -285,7 +287,9 @@ def _model_names(
         if callable(entry.model):  # random suffix: an earlier call may have had another function
             return f"{getattr(entry.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
         source = find_model(str(entry.model), entry.engine)
-        return (source if dry_run else download_model(source, listener, cancel)).name
+        if source.built_in is not None and not dry_run:  # another model may stand in for it
+            source = download_model(source, listener, cancel)
+        return source.name
 
     names = [name_of(entry) for entry in entries]  # always, because this also validates --model
     if names[0] == names[1] and _server_suffix(entries[0]) != _server_suffix(entries[1]):

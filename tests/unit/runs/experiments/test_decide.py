@@ -926,3 +926,8 @@ def test_long_names_are_shortened_for_files(length: int) -> None:
     Path("results/decide-a-vs-b-p").mkdir(parents=True)
     plan = planned(BAD, SAME, model_name=["x" * length + "1", "x" * length + "2"])
     assert len({one.output for one in plan.runs}) == 2
+
+
+def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(inputs, "_hub_file", lambda *_: pytest.fail("downloaded"))
+    refusal(decided, "owner/name:Q8_0", "owner/name:Q4_K_M", limit=3, kind=TooFewProblems)
