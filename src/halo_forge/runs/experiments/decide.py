@@ -340,7 +340,7 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
-    """Apply the limit of `_check_complete` to a stored result, whose parts have only samples with a verdict."""
+    """Apply the limit of `_check_complete` to the `problems` of a stored result, whose parts hide unjudged samples."""
     expected = len(problems) * (result.setting("samples") or 0)  # not known for a file of samples
     judged = sum(n for n, _ in sample_counts(result, [without_home(problem.id) for problem in problems]))
     if result.unscored and judged < _MIN_JUDGED_SHARE * expected:
