@@ -259,7 +259,8 @@ def _energy_note(results: Sequence[Result]) -> Iterator[str]:
 def _same_judge(results: Sequence[Result]) -> bool:
     """Whether the results differ only in ``--verifier auto`` against one named verifier, with the same tools."""
     named = {_as_json(result.run["verifier"]) for result in results if result.run.get("verifier", "auto") != "auto"}
-    tools = {frozenset(as_object(result.run.get("tools"))) for result in results if "tools" in result.run}
+    # A run lists pytest only if one of its problems uses it, so a part of a set may lack it.
+    tools = {frozenset(as_object(result.run["tools"])) - {"pytest"} for result in results if "tools" in result.run}
     return len(named) == 1 and len(tools) == 1 and all(tools)  # all have the same set of tools, and it is not empty
 
 

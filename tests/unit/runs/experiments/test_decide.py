@@ -19,7 +19,7 @@ from rich.console import Console
 
 from halo_forge._util.remote import to_picklable_error
 from halo_forge.comparison import margin
-from halo_forge.comparison.checks import remarks
+from halo_forge.comparison.checks import obstacles, remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
@@ -931,3 +931,10 @@ def test_long_names_are_shortened_for_files(length: int) -> None:
 def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inputs, "_hub_file", lambda *_: pytest.fail("downloaded"))
     refusal(decided, "owner/name:Q8_0", "owner/name:Q4_K_M", limit=3, kind=TooFewProblems)
+
+
+def test_a_part_without_pytest_has_the_judge_of_the_whole_set() -> None:
+    whole = changed(result([(1, 1)]), path="a.json")
+    whole = changed(whole, run=whole.run | {"verifier": "python", "tools": {"python": "3", "pytest": "8"}})
+    part = changed(whole, path="b.json", run=whole.run | {"verifier": "auto", "tools": {"python": "3"}})
+    assert obstacles([whole, part]) == []
