@@ -103,17 +103,21 @@ def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
 
     They are recognised by their model's path, so they may not be found after the trainer's folder has moved.
     """
-    run, results = _run_folder(suite), []
+    run, results = _run_folder(suite).resolve(), []
     for file in folder.glob("checkpoint-*.json"):
         if step_of(Path(file.stem)) is None or file.stem in suite.models:
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
-            parts = source.parent.parts  # a relative path may have started in another working directory
-            if source.parent.resolve() == run.resolve() or run.resolve().parts[-len(parts) :] == parts:
+            if _is_same_folder(source.parent, run):
                 results.append(result)
     return results
+
+
+def _is_same_folder(stored: Path, run: Path) -> bool:
+    """A `stored` path that leads nowhere may be relative to another working directory."""
+    return stored.resolve() == run or (not os.path.exists(stored) and run.parts[-len(stored.parts) :] == stored.parts)
 
 
 def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener) -> list[Result]:

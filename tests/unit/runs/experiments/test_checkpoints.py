@@ -188,3 +188,10 @@ def test_a_deleted_checkpoint_needs_enough_samples_for_k(k: int, names: list[str
     Path("results/checkpoint-15.json").write_text('{"kind": "halo-forge comparison"}')
     latest = stored("checkpoint-20", "out/checkpoint-20", samples=5)
     assert [result.name for result in _of_deleted_checkpoints(suite, latest, k, print)] == names
+
+
+def test_a_checkpoint_of_another_training_with_the_same_folder_name_is_not_taken_for_a_deleted_one() -> None:
+    shutil.copytree(checkpoint(10), "second/out/checkpoint-20")
+    stored("checkpoint-10", "out/checkpoint-10")
+    suite = as_suite(Path("second/out"), None, {"prompts": "demo"}, print)
+    assert _of_deleted_checkpoints(suite, stored("checkpoint-20", "second/out/checkpoint-20"), 1, print) == []
