@@ -19,7 +19,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.stages import BASE
 from halo_forge.runs.experiments.suite import declare_files, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
-from halo_forge.runs.fields import parse_metrics
+from halo_forge.runs.fields import Shard, parse_metrics
 from halo_forge.runs.outputs import run_outputs, safe_name
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.types.events import Listener, Note
@@ -36,7 +36,16 @@ def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listen
     else:
         models = {BASE: base, **models}
     output = Path("results", safe_name(os.path.basename(os.path.abspath(folder))))
-    return read_suite({"output": output, **settings, "models": models}, origin=quote_path(str(folder)))
+    suite = read_suite({"output": output, **settings, "models": models}, origin=quote_path(str(folder)))
+    return suite if settings.get("shard") is None else _in_folder_of_shard(suite, Shard.parse(settings["shard"]))
+
+
+def _in_folder_of_shard(suite: Suite, shard: Shard) -> Suite:
+    """Give a shard's results a folder of their own. If only the benchmark's folder exists, its runs are resumed."""
+    ((whole, settings),) = suite.benchmarks.items()
+    own = f"{whole}-{shard.number}-of-{shard.parts}"
+    has_whole, has_own = (os.path.exists(suite.folder / safe_name(name)) for name in (whole, own))
+    return suite if has_whole and not has_own else replace(suite, benchmarks={own: settings})
 
 
 def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> tuple[Comparison, list[str]]:

@@ -195,3 +195,14 @@ def test_a_checkpoint_of_another_training_with_the_same_folder_name_is_not_taken
     stored("checkpoint-10", "out/checkpoint-10")
     suite = as_suite(Path("second/out"), None, {"prompts": "demo"}, print)
     assert _of_deleted_checkpoints(suite, stored("checkpoint-20", "second/out/checkpoint-20"), 1, print) == []
+
+
+def test_each_shard_has_its_own_folder_unless_the_benchmark_has_one() -> None:
+    def output(shard: str) -> str:
+        specs = as_suite(Path("out"), None, {"prompts": "demo", "shard": shard}, print).specs()
+        return str(next(iter(specs.values())).output)
+
+    checkpoint(1)
+    assert output("2/2") == "results/out/demo-2-of-2/base.json"
+    Path("results/out/demo").mkdir(parents=True)
+    assert output("2/2") == "results/out/demo/base.json"
