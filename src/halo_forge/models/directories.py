@@ -265,7 +265,7 @@ def has_whole_weights(directory: Path) -> bool:
                     return False
             elif not zipfile.is_zipfile(file):  # torch writes a zip file, whose table of contents comes last
                 return False
-    except (ModelError, OSError, ValueError, LookupError):
+    except (ModelError, OSError, ValueError, LookupError, TypeError):
         return False
     return bool(files) and model_directory(directory) is not None
 

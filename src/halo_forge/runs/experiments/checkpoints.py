@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
@@ -32,7 +33,7 @@ def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listen
     checkpoints = _finished_checkpoints(folder, listener)
     models = {checkpoint.name: str(checkpoint) for checkpoint in checkpoints}
     if (base := base or recorded_origin(checkpoints[0])) is None:
-        listener(Note("note: the trainer has not recorded its base model; to measure that too, add --base MODEL"))
+        listener(Note("note: the base model was not found; to measure that too, add --base MODEL"))
     else:
         models = {BASE: base, **models}
     output = Path("results", safe_name(os.path.basename(os.path.abspath(folder))))
@@ -86,7 +87,7 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
         runs = [path.parent for path in folder.glob("*/checkpoint-*") if step_of(path)]  # ms-swift has a folder per run
         advice = f"give a run's folder, such as {max(runs)}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:
-            advice = f"give the folder above it, or measure it alone with benchmark run --model {folder}"
+            advice = f"give the folder above it, or measure it alone with benchmark run --model {shlex.quote(str(folder))}"
         raise ModelError(f"there is no checkpoint-N in {quote_path(str(folder))}; {advice}")
 
     finished: list[Path] = []

@@ -43,6 +43,7 @@ def checkpoint(step: int, weight_bytes: int = 4) -> Path:
 def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
     checkpoint(1000), checkpoint(500), checkpoint(1500, weight_bytes=2)
     (checkpoint(2000) / "model.safetensors.index.json").write_text('{"weight_map": {"w": "model-2.safetensors"}}')
+    (checkpoint(2200) / "model.safetensors.index.json").write_text("[]")
     (checkpoint(2500) / "trainer_state.json").unlink()
     events: list[Event] = []
     suite = as_suite(Path("out"), None, {"prompts": "demo"}, events.append)
@@ -52,7 +53,7 @@ def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
         "out/checkpoint-1000",
     ]
     skipped = [event.text.split()[1] for event in events if isinstance(event, Note)]
-    assert skipped == ["out/checkpoint-1500", "out/checkpoint-2000", "out/checkpoint-2500"]
+    assert skipped == ["out/checkpoint-1500", "out/checkpoint-2000", "out/checkpoint-2200", "out/checkpoint-2500"]
 
 
 @pytest.mark.parametrize(
@@ -60,12 +61,13 @@ def test_the_base_comes_first_and_what_is_being_written_is_skipped() -> None:
     [
         (".", "give a run's folder, such as out"),
         ("out/checkpoint-1", "the folder above it"),
+        ("my run/checkpoint-1", "--model 'my run/checkpoint-1'"),
         ("no", "no folder"),
         pytest.param("x" * 300, "no folder", id="too long"),
     ],
 )
 def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
-    checkpoint(1)
+    shutil.copytree(checkpoint(1), "my run/checkpoint-1")
     stored("checkpoint-1", "out/checkpoint-1")  # results/ is no run's folder
     Path("results/checkpoint-1.json.old-1").touch()  # as after --fresh
     with pytest.raises(ModelError, match=hint):
@@ -206,3 +208,11 @@ def test_each_shard_has_its_own_folder_unless_the_benchmark_has_one() -> None:
     assert output("2/2") == "results/out/demo-2-of-2/base.json"
     Path("results/out/demo").mkdir(parents=True)
     assert output("2/2") == "results/out/demo/base.json"
+
+
+def test_a_recorded_base_that_is_not_on_this_machine_is_said_to_be_missing() -> None:
+    (checkpoint(1) / "adapter_config.json").unlink()
+    Path("out/checkpoint-1/config.json").write_text('{"_name_or_path": "/no/such/base"}')
+    events: list[Event] = []
+    as_suite(Path("out"), None, {"prompts": "demo"}, events.append)
+    assert events == [Note("note: the base model was not found; to measure that too, add --base MODEL")]
