@@ -21,7 +21,7 @@ from halo_forge.results.stages import BASE
 from halo_forge.runs.experiments.suite import declare_files, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.fields import Shard, parse_metrics
-from halo_forge.runs.outputs import run_outputs, safe_name
+from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.types.events import Listener, Note
 
@@ -57,10 +57,9 @@ def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> 
     specs = suite.specs()
     page = declare_files(suite, specs)
     folder = Path(str([*specs.values()][-1].output)).parent
-    deleted = _stored_without_checkpoint(suite, folder) if suite.fresh else []  # maybe of an earlier training
-    outdated = [output.path for result in deleted for output in run_outputs(Path(result.path))]
+    deleted = [Path(result.path) for result in _stored_without_checkpoint(suite, folder)]
     without_page = replace(suite, shared=suite.shared | {"html": None})  # the page shows the curve, and not the table
-    measured = run_suite(without_page, listener, cancel, outdated)
+    measured = run_suite(without_page, listener, cancel, deleted)
 
     results = list(measured.results.values())
     if not suite.rejudge:
@@ -87,7 +86,9 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
         runs = [path.parent for path in folder.glob("*/checkpoint-*") if step_of(path)]  # ms-swift has a folder per run
         advice = f"give a run's folder, such as {max(runs)}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:
-            advice = f"give the folder above it, or measure it alone with benchmark run --model {shlex.quote(str(folder))}"
+            advice = (
+                f"give the folder above it, or measure it alone with benchmark run --model {shlex.quote(str(folder))}"
+            )
         raise ModelError(f"there is no checkpoint-N in {quote_path(str(folder))}; {advice}")
 
     finished: list[Path] = []

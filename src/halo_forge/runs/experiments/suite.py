@@ -11,7 +11,7 @@ import contextlib
 import hashlib
 import math
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -62,17 +62,17 @@ class SuiteResult:
         return self.table._repr_markdown_()
 
 
-def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, outdated: Iterable[Path] = ()) -> SuiteResult:
+def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> SuiteResult:
     """Run each model on each benchmark, skipping the pairs ("cells") that are complete. A failure stops no other run.
 
-    `Suite.fresh` also sets the `outdated` files aside, once the cells have passed their checks.
+    `former` are the result files of models that have left the suite. `Suite.fresh` sets their runs aside too.
 
     Raises:
         UserError: a cell has a mistake; nothing was run.
         HaloForgeError: no cell has a result. Each run has already reported its own error.
         Cancelled: `cancel` was set. Finished work is kept.
     """
-    specs = _with_common_prompts(suite.specs(), listener)
+    specs = _with_common_prompts(suite.specs(), listener, former)
     page = declare_files(suite, specs)
     titles = {cell: _title(*cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
@@ -80,8 +80,8 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, outdate
         listener(Planned(checked.plan))
     if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
         specs = {cell: start_over(spec) for cell, spec in specs.items()}
-        for path in outdated:
-            set_aside(path)
+        for output in (output for result_file in former for output in run_outputs(result_file)):
+            set_aside(output.path)
 
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
@@ -115,12 +115,14 @@ def _title(model: str, benchmark: str) -> str:
     return f"{model} on {benchmark!r}" if "on" in benchmark.split() else f"{model} on {benchmark}"
 
 
-def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> dict[_Cell, RunSpec]:
+def _with_common_prompts(
+    specs: Mapping[_Cell, RunSpec], listener: Listener, former: Sequence[Path] = ()
+) -> dict[_Cell, RunSpec]:
     """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
     unpinned_cells = [cell for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh]
     stored_revisions = {cell: stored_prompt_revision([Path(str(specs[cell].output))]) for cell in unpinned_cells}
     new_cells = [cell for cell in unpinned_cells if not stored_revisions[cell]]
-    oldest = min(filter(None, stored_revisions.values()), default=PROMPT_REVISION)
+    oldest = min(filter(None, stored_revisions.values()), default=stored_prompt_revision(former) or PROMPT_REVISION)
     if oldest == PROMPT_REVISION or not new_cells:
         return dict(specs)
     listener(kept_revision_note(oldest))

@@ -458,3 +458,9 @@ def test_one_run_and_one_sample_are_singular() -> None:
     assert message.startswith("no run of the suite has a result")
     assert events.of(Waiting)[0] == Waiting("checking 1 run")
     assert events.alarms[-1] == "bad on p failed: 1 sample is missing"
+
+
+def test_new_cells_get_the_prompts_of_models_that_have_left_the_suite() -> None:
+    measured(suite(BAD, samples=1, prompt_revision=1))
+    found = run_suite(suite(M, samples=1), ignore, threading.Event(), [Path("out/p/bad.json")])
+    assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
