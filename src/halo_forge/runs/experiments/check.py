@@ -32,6 +32,8 @@ from halo_forge.version import JUDGE_REVISION, __version__
 
 _PROBLEM_SELECTION_SETTINGS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
 _NOT_DIGESTED = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
+# The digest has what these files hold, so it does not matter how their paths are written.
+_DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program")
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +125,8 @@ def _skipped_plan(source: FromModel, problems: ProblemSet, samples: int) -> RunP
 
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
-    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
+    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED + _DIGESTED_BY_CONTENT}
+    settings["model"] = os.path.normpath(str(spec.model).removeprefix("@"))  # the suite's folder may add "./"
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
     labels = [(p.category, p.group, p.difficulty) for p in judging.problems.problems]  # not in a problem's hash
