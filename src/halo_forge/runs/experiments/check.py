@@ -81,7 +81,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
     digests, judges, runs = {}, {}, {}
-    precisions: dict[str, list[Precision]] = {}  # by problems, since models may differ in their workers or cluster
+    precisions: dict[Path, list[Precision]] = {}  # by the folder of the results, of which each benchmark has one
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
         with contextlib.ExitStack() as stack:
@@ -89,12 +89,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 chosen = choose_problems(first)
                 context = open_judging(chosen.problems, first, ignore, cancel, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
-            by_model = precisions.setdefault(chosen.problems.hash, [])
             for title in titles:
                 stop_if_cancelled(cancel)
-                spec = specs[title]
+                spec, output = specs[title], Path(str(specs[title].output))
                 with within(title):
-                    check_outputs(spec, Path(str(spec.output)), chosen)
+                    check_outputs(spec, output, chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
                     digests[title] = _digest(spec, judging, source.check(judging))
                     kept = None if request.kept_result is None else request.kept_result(spec, digests[title])
@@ -107,7 +106,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                         run = source.plan(problems)
                 runs[title] = replace(run, title=title)
                 judges[title] = judging.identity()
-                by_model.append(source.workload(problems).precision(chosen.problems.name, request.alpha))
+                precision = source.workload(problems).precision(chosen.problems.name, request.alpha)
+                precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
     return CheckedRuns(plan, digests, judges)
 

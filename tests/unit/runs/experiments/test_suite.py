@@ -464,3 +464,10 @@ def test_new_cells_get_the_prompts_of_models_that_have_left_the_suite() -> None:
     measured(suite(BAD, samples=1, prompt_revision=1))
     found = run_suite(suite(M, samples=1), ignore, threading.Event(), [Path("out/p/bad.json")])
     assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
+
+
+def test_benchmarks_with_the_same_problems_each_have_a_precision() -> None:
+    write_problems("abcdefgh")
+    both = suite(BAD, benchmarks={"few": "p.jsonl", "many": {"prompts": "p.jsonl", "samples": 9}})
+    plan = plan_suite(both, ignore, threading.Event())
+    assert [one.smallest_difference for one in plan.precision] == [smallest_difference(8, 2), smallest_difference(8, 9)]
