@@ -60,6 +60,7 @@ class CheckedRuns:
     plan: DryRun
     digests: dict[str, str]
     judges: dict[str, JSONObject]  # for each title, what the run would record about its judge
+    kept: dict[str, Result | None]  # for each title, its `CheckRequest.kept_result`
 
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
@@ -80,7 +81,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     for title, spec in specs.items():
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
-    digests, judges, runs = {}, {}, {}
+    digests, judges, runs, kept_results = {}, {}, {}, {}
     precisions: dict[Path, list[Precision]] = {}  # by the folder of the results, of which each benchmark has one
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
@@ -105,11 +106,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     else:
                         run = source.plan(problems)
                 runs[title] = replace(run, title=title)
-                judges[title] = judging.identity()
+                judges[title], kept_results[title] = judging.identity(), kept
                 precision = source.workload(problems).precision(chosen.problems.name, request.alpha)
                 precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
-    return CheckedRuns(plan, digests, judges)
+    return CheckedRuns(plan, digests, judges, kept_results)
 
 
 def _measured(problems: ProblemSet, result: Result) -> ProblemSet:

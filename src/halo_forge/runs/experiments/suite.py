@@ -86,7 +86,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        if (stored_result := _kept_result(suite.folder, spec, digest)) is not None:
+        if (stored_result := checked.kept[titles[cell]]) is not None:
             listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
             track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
             results[cell] = stored_result
@@ -95,11 +95,11 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
         result, failure = _run_cell(spec, without_events(listener, Planned, Finished), cancel)
         if result is not None:
             results[cell] = result
-        if failure is None:
-            _record_as_complete(suite, spec, digest)
-        else:
+        if failure is not None:
             failures[cell] = failure
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
+        elif result is not None:  # a shard has none if none of its problems fits the context
+            _record_as_complete(suite, spec, digest)
     if not results:
         raise HaloForgeError("no run of the suite has a result; fix the causes above, and run the same command again")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])

@@ -471,3 +471,10 @@ def test_benchmarks_with_the_same_problems_each_have_a_precision() -> None:
     both = suite(BAD, benchmarks={"few": "p.jsonl", "many": {"prompts": "p.jsonl", "samples": 9}})
     plan = plan_suite(both, ignore, threading.Event())
     assert [one.smallest_difference for one in plan.precision] == [smallest_difference(8, 2), smallest_difference(8, 9)]
+
+
+def test_a_shard_in_which_no_problem_fits_is_not_complete(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_problems(monkeypatch, a={"prompt_tokens": 500}, b={"prompt_tokens": 64_000})
+    with serving(context=6000) as server:
+        for _ in range(2):
+            assert refusal(measured, suite(server.url, shard="2/2"), kind=HaloForgeError).startswith("no run")
