@@ -80,7 +80,8 @@ class Suite:
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of one model on one benchmark. Unless a server names the model, its entry does."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
-        output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
+        file_name = re.sub(r"\.run$", "-run", safe_name(model))  # NAME.run.json is a run's record
+        output = self.folder / safe_name(benchmark) / f"{file_name}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
         return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output}, *overrides)
 

@@ -333,3 +333,8 @@ def test_a_built_in_name_hides_a_file_only_for_the_settings_that_take_it(
 def test_none_is_no_top_level_model_or_benchmark() -> None:
     content = {"models": ["a.gguf"], "benchmarks": ["demo"], "model": None, "prompts": None}
     assert list(read_suite(content).specs()) == [("a", "demo")]
+
+
+def test_a_model_may_be_named_like_a_runs_record() -> None:
+    (only,) = read_suite({"models": {"first.run": "a.gguf"}, "prompts": "demo"}).specs().values()
+    assert (only.model_name, only.output) == ("first.run", "results/suite/demo/first-run.json")
