@@ -143,7 +143,7 @@ def _selected_entry(entries: _Entries, key: str, command_line: Mapping[str, Any]
     if len(names) > 1:
         raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
     for name, entry in entries.items():  # to select it by another spelling would move the command's stored run
-        paths = {os.path.abspath(str(value).removeprefix(SCRIPTED)) for value in (given, entry[key])}
+        paths = {os.path.abspath(str(value).removeprefix(SCRIPTED).removeprefix("@")) for value in (given, entry[key])}
         if not names and len(paths) == 1:
             advice = f"to use them, give --{key} {name!r}"
             listener(Note(f"warning: the settings of the entry {name!r} are not used; {advice}"))

@@ -338,3 +338,8 @@ def test_none_is_no_top_level_model_or_benchmark() -> None:
 def test_a_model_may_be_named_like_a_runs_record() -> None:
     (only,) = read_suite({"models": {"first.run": "a.gguf"}, "prompts": "demo"}).specs().values()
     assert (only.model_name, only.output) == ("first.run", "results/suite/demo/first-run.json")
+
+
+def test_another_spelling_of_a_list_of_servers_gets_a_warning() -> None:
+    suite('[models]\na = "@./hosts.txt"').one_run({"model": "@hosts.txt"}, events := Events())
+    assert events.notes == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
