@@ -121,9 +121,10 @@ def _with_common_prompts(
     """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
     unpinned_cells = [cell for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh]
     stored_revisions = {cell: stored_prompt_revision([Path(str(specs[cell].output))]) for cell in unpinned_cells}
-    new_cells = [cell for cell in unpinned_cells if not stored_revisions[cell]]
-    oldest = min(filter(None, stored_revisions.values()), default=stored_prompt_revision(former) or PROMPT_REVISION)
-    if oldest == PROMPT_REVISION or not new_cells:
+    if not (new_cells := [cell for cell in unpinned_cells if not stored_revisions[cell]]):
+        return dict(specs)
+    oldest = min(filter(None, stored_revisions.values()), default=None) or stored_prompt_revision(former)
+    if oldest is None or oldest == PROMPT_REVISION:
         return dict(specs)
     listener(kept_revision_note(oldest))
     return {**specs, **{cell: specs[cell].model_copy(update={"prompt_revision": oldest}) for cell in new_cells}}
