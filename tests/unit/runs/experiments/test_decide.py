@@ -934,7 +934,7 @@ def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyP
 
 
 def test_a_part_without_pytest_has_the_judge_of_the_whole_set() -> None:
-    whole = changed(result([(1, 1)]), path="a.json")
+    whole = result("a", [(1, 1)])
     whole = changed(whole, run=whole.run | {"verifier": "python", "tools": {"python": "3", "pytest": "8"}})
     part = changed(whole, path="b.json", run=whole.run | {"verifier": "auto", "tools": {"python": "3"}})
     assert obstacles([whole, part]) == []
