@@ -32,6 +32,8 @@ from halo_forge.version import JUDGE_REVISION, __version__
 
 _PROBLEM_SELECTION_SETTINGS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
 _NOT_DIGESTED = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
+# The digest has what these files hold, so it does not matter how their paths are written.
+_DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program")
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +60,7 @@ class CheckedRuns:
     plan: DryRun
     digests: dict[str, str]
     judges: dict[str, JSONObject]  # for each title, what the run would record about its judge
+    kept: dict[str, Result | None]  # for each title, its `CheckRequest.kept_result`
 
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
@@ -78,8 +81,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     for title, spec in specs.items():
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
-    digests, judges, runs = {}, {}, {}
-    precisions: dict[str, list[Precision]] = {}  # by problems, since models may differ in their workers or cluster
+    digests, judges, runs, kept_results = {}, {}, {}, {}
+    precisions: dict[Path, list[Precision]] = {}  # by the folder of the results, of which each benchmark has one
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
         with contextlib.ExitStack() as stack:
@@ -87,12 +90,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 chosen = choose_problems(first)
                 context = open_judging(chosen.problems, first, ignore, cancel, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
-            by_model = precisions.setdefault(chosen.problems.hash, [])
             for title in titles:
                 stop_if_cancelled(cancel)
-                spec = specs[title]
+                spec, output = specs[title], Path(str(specs[title].output))
                 with within(title):
-                    check_outputs(spec, Path(str(spec.output)), chosen)
+                    check_outputs(spec, output, chosen)
                     source = FromModel(spec, chosen, ignore, cancel)
                     digests[title] = _digest(spec, judging, source.check(judging))
                     kept = None if request.kept_result is None else request.kept_result(spec, digests[title])
@@ -104,10 +106,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     else:
                         run = source.plan(problems)
                 runs[title] = replace(run, title=title)
-                judges[title] = judging.identity()
-                by_model.append(source.workload(problems).precision(chosen.problems.name, request.alpha))
+                judges[title], kept_results[title] = judging.identity(), kept
+                precision = source.workload(problems).precision(chosen.problems.name, request.alpha)
+                precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
-    return CheckedRuns(plan, digests, judges)
+    return CheckedRuns(plan, digests, judges, kept_results)
 
 
 def _measured(problems: ProblemSet, result: Result) -> ProblemSet:
@@ -123,7 +126,8 @@ def _skipped_plan(source: FromModel, problems: ProblemSet, samples: int) -> RunP
 
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
-    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
+    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED + _DIGESTED_BY_CONTENT}
+    settings["model"] = os.path.normpath(str(spec.model).removeprefix("@"))  # the suite's folder may add "./"
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
     labels = [(p.category, p.group, p.difficulty) for p in judging.problems.problems]  # not in a problem's hash

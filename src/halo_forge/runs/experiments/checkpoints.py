@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
@@ -19,8 +20,8 @@ from halo_forge.results.schema import Result
 from halo_forge.results.stages import BASE
 from halo_forge.runs.experiments.suite import declare_files, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
-from halo_forge.runs.fields import parse_metrics
-from halo_forge.runs.outputs import run_outputs, safe_name
+from halo_forge.runs.fields import Shard, parse_metrics
+from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.types.events import Listener, Note
 
@@ -32,11 +33,20 @@ def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listen
     checkpoints = _finished_checkpoints(folder, listener)
     models = {checkpoint.name: str(checkpoint) for checkpoint in checkpoints}
     if (base := base or recorded_origin(checkpoints[0])) is None:
-        listener(Note("note: the trainer has not recorded its base model; to measure that too, add --base MODEL"))
+        listener(Note("note: the base model was not found; to measure that too, add --base MODEL"))
     else:
         models = {BASE: base, **models}
     output = Path("results", safe_name(os.path.basename(os.path.abspath(folder))))
-    return read_suite({"output": output, **settings, "models": models}, origin=quote_path(str(folder)))
+    suite = read_suite({"output": output, **settings, "models": models}, origin=quote_path(str(folder)))
+    return suite if settings.get("shard") is None else _in_folder_of_shard(suite, Shard.parse(settings["shard"]))
+
+
+def _in_folder_of_shard(suite: Suite, shard: Shard) -> Suite:
+    """Give a shard's results a folder of their own. If only the benchmark's folder exists, its runs are resumed."""
+    ((whole, settings),) = suite.benchmarks.items()
+    own = f"{whole}-{shard.number}-of-{shard.parts}"
+    has_whole, has_own = (os.path.exists(suite.folder / safe_name(name)) for name in (whole, own))
+    return suite if has_whole and not has_own else replace(suite, benchmarks={own: settings})
 
 
 def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> tuple[Comparison, list[str]]:
@@ -47,10 +57,9 @@ def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> 
     specs = suite.specs()
     page = declare_files(suite, specs)
     folder = Path(str([*specs.values()][-1].output)).parent
-    deleted = _stored_without_checkpoint(suite, folder) if suite.fresh else []  # maybe of an earlier training
-    outdated = [output.path for result in deleted for output in run_outputs(Path(result.path))]
+    deleted = [Path(result.path) for result in _stored_without_checkpoint(suite, folder)]
     without_page = replace(suite, shared=suite.shared | {"html": None})  # the page shows the curve, and not the table
-    measured = run_suite(without_page, listener, cancel, outdated)
+    measured = run_suite(without_page, listener, cancel, deleted)
 
     results = list(measured.results.values())
     if not suite.rejudge:
@@ -77,7 +86,9 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
         runs = [path.parent for path in folder.glob("*/checkpoint-*") if step_of(path)]  # ms-swift has a folder per run
         advice = f"give a run's folder, such as {max(runs)}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:
-            advice = f"give the folder above it, or measure it alone with benchmark run --model {folder}"
+            advice = (
+                f"give the folder above it, or measure it alone with benchmark run --model {shlex.quote(str(folder))}"
+            )
         raise ModelError(f"there is no checkpoint-N in {quote_path(str(folder))}; {advice}")
 
     finished: list[Path] = []
@@ -103,17 +114,21 @@ def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
 
     They are recognised by their model's path, so they may not be found after the trainer's folder has moved.
     """
-    run, results = _run_folder(suite), []
+    run, results = _run_folder(suite).resolve(), []
     for file in folder.glob("checkpoint-*.json"):
         if step_of(Path(file.stem)) is None or file.stem in suite.models:
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([str(file)]).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
-            parts = source.parent.parts  # a relative path may have started in another working directory
-            if source.parent.resolve() == run.resolve() or run.resolve().parts[-len(parts) :] == parts:
+            if _is_same_folder(source.parent, run):
                 results.append(result)
     return results
+
+
+def _is_same_folder(stored: Path, run: Path) -> bool:
+    """A `stored` path that leads nowhere may be relative to another working directory."""
+    return stored.resolve() == run or (not os.path.exists(stored) and run.parts[-len(stored.parts) :] == stored.parts)
 
 
 def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener) -> list[Result]:

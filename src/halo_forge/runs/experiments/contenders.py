@@ -22,23 +22,26 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of, is_about_later_tries
-from halo_forge.results.revisions import has_other_revision, revisions_of
+from halo_forge.results.revisions import revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.execute import PARTIAL_RUN_NOTE
-from halo_forge.runs.identity import problem_hashes, stored_hashes
+from halo_forge.runs.identity import Hashes, prompt_hash, stored_hashes
 from halo_forge.runs.inputs import id_file
-from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.outputs import safe_name, write_file
 from halo_forge.runs.publish import OLD_VERDICTS_NOTE
+from halo_forge.runs.resume import start_over
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
+from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Event, Listener, Note, Progress
+from halo_forge.version import JUDGE_REVISION
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -62,6 +65,12 @@ class SampledModel:
     _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
     _is_copy: bool = field(default=False, init=False)
 
+    def start_over(self) -> None:
+        """Apply ``--fresh`` now. The run's record, even an empty one, keeps a resumed decision from copying a run."""
+        self.spec = start_over(self.spec)
+        if not (record := RunFiles.of(Path(str(self.spec.output))).run).exists():
+            write_file(record, b"")
+
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""
         with id_file(ids) as only:
@@ -74,17 +83,15 @@ class SampledModel:
     def _reuse_earlier_run(self, settings: dict[str, Any]) -> Result | None:
         """Resume a copy of the first earlier run that fits; ``None`` if none does, or the model has a run already."""
         own = RunFiles.of(Path(str(self.spec.output)))
-        if self.spec.fresh or any(file.exists() for file in (*own.all(), own.tries)):
+        if any(file.exists() for file in (*own.all(), own.tries)):
             return None
 
         for earlier in self.earlier:
             original = quote_path(str(earlier.result))
             try:
                 _copy_run(earlier, own)
-                # Later stages count too, because a resumed decision no longer knows that its run is a copy.
-                stored = stored_hashes(read_identity(own) or {})["hashes"]
-                has_other_tests = any(stored.get(problem.id, problem.hash) != problem.hash for problem in self.problems)
-                result = self._resume_with_current_verdicts(settings | ({"rejudge": True} if has_other_tests else {}))
+                rejudge = self.spec.rejudge or self._has_outdated_verdicts(own)
+                result = self._resume_with_current_verdicts(settings | {"rejudge": rejudge})
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
@@ -100,11 +107,19 @@ class SampledModel:
                 return result
         return None
 
+    def _has_outdated_verdicts(self, copy: RunFiles) -> bool:
+        """Later stages count too, because a resumed decision no longer knows that its run is a copy."""
+        stored = stored_hashes(read_identity(copy) or {})["hashes"]
+        if any(stored.get(problem.id, problem.hash) != problem.hash for problem in self.problems):
+            return True
+        lines = (line for run in (copy, *copy.of_all_tries()) for line in intact_lines(run.samples, decode_line))
+        return any(line.get("judge_revision") != JUDGE_REVISION for line in lines)
+
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
-        """Resume the run. Judge its answers again if their verdicts came from other settings or judge revisions."""
+        """Resume the run. Judge its answers again if `settings` say so, or its verdicts came from other settings."""
         with suppress(JudgedDifferently):
             result = self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
-            if not (settings.get("rejudge") or has_other_revision(result)):
+            if not settings["rejudge"]:
                 return result
         return self._execute(settings | {"rejudge": True})
 
@@ -128,7 +143,6 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
         if result.stem == safe_name(_name_in_run(result, name) + program, problems.name):
             paths.insert(0, result)
 
-    prompts = problem_hashes(problems)["prompts"]
     runs = []
     for path in paths:
         with suppress(StoreError, OSError):
@@ -136,12 +150,20 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             identity = read_identity(run) or {}
             # Resuming checks everything else, but only the prompts of the first look.
             older = earlier_problems(run, identity, problems, spec)
-            stored = (older.hashes if older and older.hashes else stored_hashes(identity))["prompts"]
-            has_same_prompts = all(stored[key] == prompts[key] for key in stored.keys() & prompts)
+            stored = older.hashes if older and older.hashes else stored_hashes(identity)
+            has_same_prompts = all(_is_asked_alike(problem, stored) for problem in problems.problems)
             set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
             if safe_name(set_name) == safe_name(problems.name) and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
+
+
+def _is_asked_alike(problem: Problem, stored: Hashes) -> bool:
+    """Whether a run's samples of `problem`, if it has any, answer the task that a model would get now."""
+    # A prompt's hash lacks the files that an agent sees, and the names from the tests that are added to the prompt.
+    if problem.is_tree or (problem.tests is not None and not problem.prompt_starts_program):
+        return stored["hashes"].get(problem.id) in (None, problem.hash)
+    return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
 
 
 def _name_in_run(result: Path, name: str) -> str:

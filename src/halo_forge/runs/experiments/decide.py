@@ -46,7 +46,7 @@ from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import start_over, stored_gap_limit, stored_prompt_revision
+from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
@@ -58,6 +58,8 @@ from halo_forge.version import PROMPT_REVISION
 
 DECISION_FILE = "decision.json"
 _MIN_JUDGED_SHARE = 0.9  # the fraction of a look's samples that must have a verdict
+_MAX_NAME_BYTES = 255  # of a file or folder
+_MAX_STEM_BYTES = _MAX_NAME_BYTES - len(".generated.jsonl")  # the longest extension of a run's files
 Contender = SampledModel | StoredResult
 _Entry = Result | RunSpec  # one of the two models as the user named it: a stored result, or a run to sample
 
@@ -91,12 +93,14 @@ def decide(
     """
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
+    sampled = [side for side in design.sides if isinstance(side, SampledModel)]
+    for spec in (side.spec for side in sampled if not callable(side.spec.model)):  # so that the check can open them
+        download_model(find_model(str(spec.model), spec.engine), listener, cancel)
     listener(Planned(_checked_plan(design, listener, cancel)))
     if settings.fresh:  # all at once, since a decision that stops at its baseline is resumed without --fresh
         set_aside(design.folder / DECISION_FILE)
-        for side in design.sides:
-            if isinstance(side, SampledModel):
-                side.spec = start_over(side.spec)
+        for model in sampled:
+            model.start_over()
 
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
@@ -105,6 +109,9 @@ def decide(
         for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
+            if settings.model_name:  # `side.name` is made safe for files
+                renamed = {**as_object(result.setting("model")), "name": settings.model_name[len(results)]}
+                result = result.model_copy(update={"run": result.run | {"model": renamed}})
             results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result)
         problem_ids = _comparable_problems(results)
@@ -195,9 +202,6 @@ def _prepare(
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
-            if settings.model_name:
-                model = {**as_object(entry.setting("model")), "name": name}
-                entry = entry.model_copy(update={"run": entry.run | {"model": model}})
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
@@ -283,16 +287,24 @@ def _model_names(
         if callable(entry.model):  # random suffix: an earlier call may have had another function
             return f"{getattr(entry.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
         source = find_model(str(entry.model), entry.engine)
-        return (source if dry_run else download_model(source, listener, cancel)).name
+        if source.built_in is not None and not dry_run:  # another model may stand in for it
+            source = download_model(source, listener, cancel)
+        return source.name
 
     names = [name_of(entry) for entry in entries]  # always, because this also validates --model
     if names[0] == names[1] and _server_suffix(entries[0]) != _server_suffix(entries[1]):
         # A run identifies a server's model only by name. Without the address in the file name, a later decision
         # between other servers would reuse these samples.
         names = [name + _server_suffix(entry) for name, entry in zip(names, entries, strict=True)]
-    first, second = (safe_name(name) for name in user_names or names)
+    first, second = (_shortened(safe_name(name), _MAX_STEM_BYTES) for name in user_names or names)
     is_reserved = any(f"{name}.json" == DECISION_FILE or name.endswith(".run") for name in (first, second))
     return [f"{first}-a", f"{second}-b"] if first == second or is_reserved else [first, second]
+
+
+def _shortened(name: str, max_bytes: int) -> str:
+    """`name`, or its start and a hash if it is too long for a file, as a list of servers may be."""
+    encoded = os.fsencode(name)
+    return name if len(encoded) <= max_bytes else f"{name[:50]}-{hashlib.sha256(encoded).hexdigest()[:8]}"
 
 
 def _server_suffix(entry: _Entry) -> str:
@@ -305,7 +317,7 @@ def _server_suffix(entry: _Entry) -> str:
 
 def _output_folder(output: str | Path | None, name: str) -> Path:
     if output is None:
-        return Path("results", name)
+        return Path("results", _shortened(name, _MAX_NAME_BYTES))
     folder = Path(output)
     is_file_name = folder.suffix == ".json" and not str(output).endswith("/")
     if output in ("-", "") or ((is_file_name or os.path.exists(folder)) and not os.path.isdir(folder)):
@@ -328,7 +340,7 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
-    """Apply the limit of `_check_complete` to a stored result, whose parts have only samples with a verdict."""
+    """Apply the limit of `_check_complete` to the `problems` of a stored result, whose parts hide unjudged samples."""
     expected = len(problems) * (result.setting("samples") or 0)  # not known for a file of samples
     judged = sum(n for n, _ in sample_counts(result, [without_home(problem.id) for problem in problems]))
     if result.unscored and judged < _MIN_JUDGED_SHARE * expected:

@@ -80,7 +80,8 @@ class Suite:
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of one model on one benchmark. Unless a server names the model, its entry does."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
-        output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
+        file_name = re.sub(r"\.run$", "-run", safe_name(model))  # NAME.run.json is a run's record
+        output = self.folder / safe_name(benchmark) / f"{file_name}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
         return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output}, *overrides)
 
@@ -142,7 +143,7 @@ def _selected_entry(entries: _Entries, key: str, command_line: Mapping[str, Any]
     if len(names) > 1:
         raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
     for name, entry in entries.items():  # to select it by another spelling would move the command's stored run
-        paths = {os.path.abspath(str(value).removeprefix(SCRIPTED)) for value in (given, entry[key])}
+        paths = {os.path.abspath(str(value).removeprefix(SCRIPTED).removeprefix("@")) for value in (given, entry[key])}
         if not names and len(paths) == 1:
             advice = f"to use them, give --{key} {name!r}"
             listener(Note(f"warning: the settings of the entry {name!r} are not used; {advice}"))

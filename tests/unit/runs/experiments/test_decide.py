@@ -19,7 +19,7 @@ from rich.console import Console
 
 from halo_forge._util.remote import to_picklable_error
 from halo_forge.comparison import margin
-from halo_forge.comparison.checks import remarks
+from halo_forge.comparison.checks import obstacles, remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
@@ -741,8 +741,8 @@ def test_a_problem_of_a_later_look_may_have_changed_since_an_earlier_run(
 
 def test_a_stored_baseline_gets_its_given_name_and_only_its_first_tries_count() -> None:
     run(model=BAD, samples=1, tries=2, output="bad.json")
-    decision, _ = decided("bad.json", SAME, model_name=["old", "new"])
-    assert (decision.baseline.name, decision.candidate.name) == ("old", "new")
+    decision, _ = decided("bad.json", SAME, model_name=["old one", "C++"])
+    assert (decision.baseline.name, decision.candidate.name) == ("old one", "C++")
     assert (decision.baseline.max_tries, decision.comparison.remarks) == (1, ())
 
 
@@ -889,3 +889,52 @@ def test_the_copy_of_a_write_protected_run_can_get_more_tries() -> None:
     Path("results/bad-p.tries").chmod(0o555)
     decided(BAD, SAME, tries=2, output="out")
     assert Path("out/bad.tries").stat().st_mode == Path("out/same.tries").stat().st_mode
+
+
+def test_an_earlier_run_is_not_reused_if_the_tests_may_have_asked_for_another_name() -> None:
+    python = {"language": "python", "cases": None}
+    write_problems("a", tests="assert add(1) == 1", **python)
+    run(model=BAD, samples=1, output=None)
+    assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
+    write_problems("a", tests="assert plus(1) == 1", **python)
+    assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
+
+
+def test_copied_verdicts_of_an_old_judge_are_replaced_before_a_look_needs_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("ids.txt").write_text(max(IDS, key=lambda name: hashlib.sha256(f"0\0{name}".encode()).digest()))
+    run(model=BAD, samples=1, output=None, only="ids.txt")
+    earlier = "results/bad-p.samples.jsonl"
+    write_lines(earlier, [line | {"judge_revision": 1} for line in read_lines(earlier)])
+    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: (Look(7, 1, 0.05),))
+    decided(BAD, SAME, output="out")
+    assert {line["judge_revision"] for line in read_lines("out/bad.samples.jsonl")} == {JUDGE_REVISION}
+
+
+def test_a_fresh_decision_that_stops_at_its_baseline_copies_no_earlier_run() -> None:
+    def stop(messages: object) -> str:
+        raise UserError("stopped")
+
+    run(model=SAME, samples=1, output=None)
+    settings = {"model_name": ["f", "same"], "max_samples": 1}
+    assert refusal(decided, stop, SAME, fresh=True, **settings) == "stopped"
+    _, events = decided(lambda messages: NO_CODE, SAME, **settings)
+    assert not any("results/" in note for note in events.notes)
+
+
+@pytest.mark.parametrize("length", [150, 300])
+def test_long_names_are_shortened_for_files(length: int) -> None:
+    Path("results/decide-a-vs-b-p").mkdir(parents=True)
+    plan = planned(BAD, SAME, model_name=["x" * length + "1", "x" * length + "2"])
+    assert len({one.output for one in plan.runs}) == 2
+
+
+def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(inputs, "_hub_file", lambda *_: pytest.fail("downloaded"))
+    refusal(decided, "owner/name:Q8_0", "owner/name:Q4_K_M", limit=3, kind=TooFewProblems)
+
+
+def test_a_part_without_pytest_has_the_judge_of_the_whole_set() -> None:
+    whole = result("a", [(1, 1)])
+    whole = changed(whole, run=whole.run | {"verifier": "python", "tools": {"python": "3", "pytest": "8"}})
+    part = changed(whole, path="b.json", run=whole.run | {"verifier": "auto", "tools": {"python": "3"}})
+    assert obstacles([whole, part]) == []

@@ -390,7 +390,7 @@ def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) 
         return check_in_child(CheckRequest(specs, 0.05, dry_run=False), ignore, threading.Event()).digests
 
     variants = {"seed": spec(seed=1), "limit": spec(limit=1), "k": spec(k=1), "function": spec(model=lambda chat: "")}
-    found = digests(plain=spec(), same=spec(fresh=True, output="x.json"), **variants)
+    found = digests(plain=spec(), same=spec(fresh=True, output="x.json", prompts="./p.jsonl"), **variants)
     assert (found["plain"] == found["same"], len(set(found.values()))) == (True, 5)
     assert calls[0].specs["function"].model is str  # a lambda cannot be pickled
     write_answers(a=[RIGHT], b=[RIGHT])
@@ -458,3 +458,23 @@ def test_one_run_and_one_sample_are_singular() -> None:
     assert message.startswith("no run of the suite has a result")
     assert events.of(Waiting)[0] == Waiting("checking 1 run")
     assert events.alarms[-1] == "bad on p failed: 1 sample is missing"
+
+
+def test_new_cells_get_the_prompts_of_models_that_have_left_the_suite() -> None:
+    measured(suite(BAD, samples=1, prompt_revision=1))
+    found = run_suite(suite(M, samples=1), ignore, threading.Event(), [Path("out/p/bad.json")])
+    assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
+
+
+def test_benchmarks_with_the_same_problems_each_have_a_precision() -> None:
+    write_problems("abcdefgh")
+    both = suite(BAD, benchmarks={"few": "p.jsonl", "many": {"prompts": "p.jsonl", "samples": 9}})
+    plan = plan_suite(both, ignore, threading.Event())
+    assert [one.smallest_difference for one in plan.precision] == [smallest_difference(8, 2), smallest_difference(8, 9)]
+
+
+def test_a_shard_in_which_no_problem_fits_is_not_complete(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_problems(monkeypatch, a={"prompt_tokens": 500}, b={"prompt_tokens": 64_000})
+    with serving(context=6000) as server:
+        for _ in range(2):
+            assert refusal(measured, suite(server.url, shard="2/2"), kind=HaloForgeError).startswith("no run")
