@@ -65,7 +65,8 @@ def earlier_problems(
 
 def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) -> EarlierProblems:
     """Recognise each problem by the stored hash of its prompt."""
-    hashes, prompts = stored_hashes(stored)["hashes"], stored_hashes(stored)["prompts"]
+    before = stored_hashes(stored)
+    hashes, prompts = before["hashes"], before["prompts"]
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items() if old_id in prompts}
 
     recognised = {}  # stored id -> current problem
@@ -76,7 +77,7 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) ->
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
     renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
-    migrated_hashes = {
+    migrated_hashes = before | {
         "hashes": {renamed.get(name, name): value for name, value in hashes.items()},
         "prompts": {name: value for name, value in prompts.items() if name not in recognised}
         | {problem.id: prompt_hash(problem) for problem in recognised.values()},

@@ -45,16 +45,21 @@ def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
 
 
 def problem_hashes(problems: ProblemSet) -> Hashes:
-    """Two hashes per problem id: "hashes" covers everything that affects verdicts, "prompts" only generation."""
+    """Three values per problem id: "hashes" covers everything that affects verdicts, and "prompts" only generation.
+
+    "forms" says whether the prompt counts as code. The hashes must not change, and omit `Problem.prompt_seems_code`.
+    """
     return {
         "hashes": {problem.id: problem.hash for problem in problems.problems},
         "prompts": {problem.id: prompt_hash(problem) for problem in problems.problems},
+        "forms": {problem.id: "code" if problem.prompt_starts_program else "prose" for problem in problems.problems},
     }
 
 
 def stored_hashes(identity: JSONObject) -> Hashes:
     """The `problem_hashes` in the identity of a stored run."""
-    return {kind: dict(as_object(as_object(identity.get("problems")).get(kind))) for kind in ("hashes", "prompts")}
+    problems = as_object(identity.get("problems"))
+    return {kind: dict(as_object(problems.get(kind))) for kind in ("hashes", "prompts", "forms")}
 
 
 def prompt_hash(problem: Problem) -> str:

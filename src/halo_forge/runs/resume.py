@@ -10,7 +10,7 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
@@ -187,32 +187,30 @@ class Resumption:
             advice = "; if only their tests changed, --rejudge keeps the texts" if can_rejudge else ""
             changes = [f"other problems{advice}"]
         else:
-            hashes = self._binding_hashes(files, hashes, requested["problems"]["hashes"])
-            changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
+            hashes = self._binding_hashes(files, hashes, requested["problems"])
+            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], ("prompts", "forms"))
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:
             raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes
 
-    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Mapping[str, str]) -> Hashes:
+    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Hashes) -> Hashes:
         """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-        if not _problem_changes("tests", stored["hashes"], requested):  # no need to read the samples
+        if not _problem_changes("anything", stored, requested, stored.keys()):  # no need to read the samples
             return stored
 
         progress = peek(files)
-        unjudged = requested.keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
+        unjudged = requested["hashes"].keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
         waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
         unanswered = unjudged - {self.renamed.get(name, name) for name, _ in waiting}
-        return {
-            "hashes": {name: value for name, value in stored["hashes"].items() if name not in unjudged},
-            "prompts": {name: value for name, value in stored["prompts"].items() if name not in unanswered},
-        }
+        unbound = {"hashes": unjudged, "prompts": unanswered, "forms": unanswered}
+        return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
 
     def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
         """Raise `StoreError` if verdicts of other settings would be kept."""
         changes = judging_differences(stored, requested)
-        changes += _problem_changes("tests", hashes["hashes"], requested["problems"]["hashes"])
+        changes += _problem_changes("tests", hashes, requested["problems"], ("hashes",))
         if not changes or self.rejudges:
             return
         what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
@@ -238,6 +236,9 @@ class Resumption:
         }
 
 
-def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:
-    changed = [name for name in requested if name in stored and stored[name] != requested[name]]
+def _problem_changes(what: str, stored: Hashes, requested: Hashes, kinds: Collection[str]) -> list[str]:
+    def has_changed(name: str) -> bool:
+        return any(name in stored[kind] and stored[kind][name] != requested[kind][name] for kind in kinds)
+
+    changed = list(filter(has_changed, requested["hashes"]))
     return [f"{what} of {pluralise(len(changed), 'problem')}, such as '{changed[0]}'"] if changed else []

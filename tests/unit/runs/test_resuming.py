@@ -84,6 +84,18 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
     assert resumed(problem_set(B), {"tools": {"go": "2"}}, rejudge=True)[0].identity["tools"] == {"go": "2"}
 
 
+def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
+    code_a, code_b = (replace(problem, prompt_seems_code=True) for problem in (A, B))
+    store_run(identity_of(problem_set(code_a, code_b)))
+    assert refusal(resumed, problem_set(A, B)) == other_run("prompt or sampling of 1 problem, such as 'a'")
+    stored = resumed(problem_set(code_a, B))[0].identity
+    assert stored == identity_of(problem_set(code_a, B))
+
+    del stored["problems"]["forms"]  # as earlier versions wrote it
+    write_lines("r.run.json", [stored])
+    assert list(resumed(problem_set(code_a, B))[0].judged_keys) == [("a", 0)]
+
+
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     store_run(identity_of(problem_set(A, B)))
     reworded = problem_set(replace(A, prompt="New."), B)
@@ -137,7 +149,7 @@ def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, i
     stored = identity_of(problem_set(former)) | {"format": 2}
     prompts = {"a": prompt_hash(current if is_recognised else former)}
     assert earlier_problems(FILES, stored, problem_set(current, source="p.csv"), spec()) == EarlierProblems(
-        {"hashes": {"a": former.hash}, "prompts": prompts}, {}, are_corrected=is_recognised
+        {"hashes": {"a": former.hash}, "prompts": prompts, "forms": {"a": "prose"}}, {}, are_corrected=is_recognised
     )
 
 
