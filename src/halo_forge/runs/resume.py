@@ -23,7 +23,7 @@ from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.files import back_up, store_errors
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
@@ -35,6 +35,7 @@ from halo_forge.store.identity import (
 )
 from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict, peek
+from halo_forge.store.run import back_up_run
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
@@ -52,10 +53,10 @@ def started_run(files: RunFiles) -> JSONObject:
 def start_over(spec: RunSpec) -> RunSpec:
     """Apply ``--fresh`` now to a run that starts later. Returns the spec to start it with."""
     files = RunFiles.of(Path(str(spec.output)))
-    if not (identity := read_identity(files)):
-        back_up(files, files_with_work(files))  # such as a result that was kept without its other files
-        return spec
-    RunStore.open(files.result, identity, fresh=True).close()
+    if identity := read_identity(files):
+        RunStore.open(files.result, identity, fresh=True).close()
+    else:  # such as a result that was kept without its other files
+        back_up_run(files)
     return spec.model_copy(update={"fresh": False})
 
 

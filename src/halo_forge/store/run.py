@@ -130,9 +130,13 @@ class RunStore(Closeable):
             locks.callback(disk.unlock, disk.lock(files.run))
             resumed = None if fresh else resumed_identity(files, requested, reconcile)
             disk.remove_temporary(files)
-            _back_up_outdated(files, is_new=resumed is None)
             identity = requested if resumed is None else resumed
-            if resumed is not None and not _has_texts(files):  # the earlier times are those of deleted episodes
+            if resumed is None:
+                back_up_run(files)
+            elif not has_texts(files):  # they were deleted, so what belongs to them must not pass to the new ones
+                if files.tries.exists():
+                    disk.back_up(files, [files.tries])
+                disk.remove(files.hardware)
                 identity = with_earlier_times(identity, ())
 
             if continues is not None and any(stored_samples(files, continues)):
@@ -327,18 +331,13 @@ class RunStore(Closeable):
             yield
 
 
-def _has_texts(files: RunFiles) -> bool:
+def has_texts(files: RunFiles) -> bool:
     return any(map(disk.has_content, (files.samples, files.generated, files.steps)))
 
 
-def _back_up_outdated(files: RunFiles, *, is_new: bool) -> None:
-    """Move the files away that must not pass to the samples of this session. The run has to be locked."""
-    if is_new:  # also with --fresh
-        # The identity stays in place until it is replaced, so that samples are never stored with another identity.
-        # The trackers file is moved first, so that no tracker ever receives another run's samples.
-        others = (files.hardware, files.result, files.problems, files.pending)
-        disk.back_up(files, [files.trackers, files.tries, files.samples, files.generated, files.steps, *others])
-    elif not _has_texts(files):  # the texts were deleted, or there never were any
-        if files.tries.exists():
-            disk.back_up(files, [files.tries])
-        disk.remove(files.hardware)
+def back_up_run(files: RunFiles) -> None:
+    """Move the files of a run away, so that a new one can start."""
+    # The identity stays in place until it is replaced, so that samples are never stored with another identity.
+    # The trackers file is moved first, so that no tracker ever receives another run's samples.
+    others = (files.hardware, files.result, files.problems, files.pending)
+    disk.back_up(files, [files.trackers, files.tries, files.samples, files.generated, files.steps, *others])

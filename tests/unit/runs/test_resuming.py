@@ -17,12 +17,12 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
-from halo_forge.runs.resume import Resumption, check_weights, started_run, stored_prompt_revision
+from halo_forge.runs.resume import Resumption, check_weights, start_over, started_run, stored_prompt_revision
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
 from halo_forge.types.events import Note
 from support.comparing import RUN
-from support.running import Events, other_run, read_json, refusal, spec, write_lines, write_problems
+from support.running import Events, other_run, read_json, refusal, run, spec, write_lines, write_problems
 from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -94,6 +94,13 @@ def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
     del stored["problems"]["forms"]  # as earlier versions wrote it
     write_lines("r.run.json", [stored])
     assert list(resumed(problem_set(code_a, B))[0].judged_keys) == [("a", 0)]
+
+
+def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
+    run(samples=1)
+    FILES.run.unlink()
+    start_over(spec(fresh=True))
+    assert run(samples=1)[0].total == 2
 
 
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
