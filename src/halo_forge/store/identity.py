@@ -21,6 +21,7 @@ from halo_forge.types import JSONObject
 
 _MAX_DIFFERENCES_SHOWN = 12
 _MAX_VALUE_CHARS = 80
+_EMPTY_RESULT_START = b'{\n  "total": 0,'
 _ABSENT = object()
 
 EARLIER_TIMES = "earlier_times"
@@ -48,7 +49,13 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
 
 def files_with_work(files: RunFiles) -> list[Path]:
     """The files that hold a run's work; none if it ended before its first sample, such as on a refused option."""
-    return list(filter(has_content, (files.samples, files.generated, files.steps, files.result, files.trackers)))
+    paths = filter(has_content, (files.samples, files.generated, files.steps, files.result, files.trackers))
+    return [path for path in paths if path != files.result or not _counts_nothing(path)]
+
+
+def _counts_nothing(result: Path) -> bool:
+    with result.open("rb") as file:
+        return file.read(len(_EMPTY_RESULT_START)) == _EMPTY_RESULT_START
 
 
 def earlier_times(identity: JSONObject) -> list[Times]:

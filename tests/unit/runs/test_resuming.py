@@ -22,7 +22,7 @@ from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
 from halo_forge.types.events import Note
 from support.comparing import RUN
-from support.running import Events, other_run, read_json, refusal, run, spec, write_lines, write_problems
+from support.running import Events, other_run, read_json, refusal, run, spec, write_answers, write_lines, write_problems
 from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -100,6 +100,12 @@ def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
     run(samples=1)
     FILES.run.unlink()
     start_over(spec(fresh=True))
+    assert run(samples=1)[0].total == 2
+
+
+def test_a_run_whose_first_sample_failed_takes_any_settings() -> None:
+    write_answers("other.jsonl", z=["text"])
+    assert run(model="scripted:other.jsonl")[0].missing == 4
     assert run(samples=1)[0].total == 2
 
 
