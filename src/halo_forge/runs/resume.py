@@ -33,7 +33,7 @@ from halo_forge.store.identity import (
     read_identity,
     resumed_identity,
 )
-from halo_forge.store.lines import encode_document
+from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run
 from halo_forge.types import JSONObject
@@ -169,15 +169,17 @@ class Resumption:
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
         hashes = self._check_same_texts(files, resumed, requested)
-        self._check_same_verdicts(files, resumed, requested, hashes)
+        keeps_verdicts = not self.rejudges and _has_verdicts(files)
+        if keeps_verdicts:
+            _check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
         adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
         adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        if adds_problems or adds_tools or adds_samples or self.rejudges:
-            return self._extended_identity(resumed, requested, hashes)
+        if adds_problems or adds_tools or adds_samples or not keeps_verdicts:
+            return _extended_identity(resumed, requested, hashes, keeps_verdicts)
         return resumed
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
@@ -208,33 +210,40 @@ class Resumption:
         unbound = {"hashes": unjudged, "prompts": unanswered, "forms": unanswered}
         return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
 
-    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
-        """Raise `StoreError` if verdicts of other settings would be kept."""
-        changes = judging_differences(stored, requested)
-        changes += _problem_changes("tests", hashes, requested["problems"], ("hashes",))
-        if not changes or self.rejudges:
-            return
-        what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
-        if "samples_file" in requested:
-            raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-        advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
-        raise JudgedDifferently(f"{what}; {advice}")
 
-    def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:
-        """The requested identity, merged with the stored identity's record of the samples that are kept."""
-        problems = requested["problems"]
-        # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
-        keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
-        earlier_tools = {} if self.rejudges else as_object(stored.get("tools"))
-        return {
-            **requested,
-            **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
-            "format": stored["format"] if keeps_format else FORMAT,
-            "model": stored.get("model"),  # lists the engine versions of all sessions
-            "sandbox": requested["sandbox"] if self.rejudges else stored["sandbox"],
-            "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
-            "tools": {**earlier_tools, **requested["tools"]},
-        }
+def _has_verdicts(files: RunFiles) -> bool:
+    lines = (line for one in (files, *files.of_all_tries()) for line in intact_lines(one.samples, decode_judged))
+    return any(line.verdict.score is not None for line in lines)
+
+
+def _check_same_verdicts(files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
+    """Raise `StoreError` if the stored verdicts are of other settings."""
+    changes = judging_differences(stored, requested)
+    changes += _problem_changes("tests", hashes, requested["problems"], ("hashes",))
+    if not changes:
+        return
+    what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
+    if "samples_file" in requested:
+        raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
+    advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
+    raise JudgedDifferently(f"{what}; {advice}")
+
+
+def _extended_identity(stored: JSONObject, requested: JSONObject, hashes: Hashes, keeps_verdicts: bool) -> JSONObject:
+    """The requested identity, merged with the stored identity's record of the samples that are kept."""
+    problems = requested["problems"]
+    # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
+    keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
+    earlier_tools = as_object(stored.get("tools")) if keeps_verdicts else {}
+    return {
+        **requested,
+        **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
+        "format": stored["format"] if keeps_format else FORMAT,
+        "model": stored.get("model"),  # lists the engine versions of all sessions
+        "sandbox": stored["sandbox"] if keeps_verdicts else requested["sandbox"],
+        "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
+        "tools": {**earlier_tools, **requested["tools"]},
+    }
 
 
 def _problem_changes(what: str, stored: Hashes, requested: Hashes, kinds: Collection[str]) -> list[str]:

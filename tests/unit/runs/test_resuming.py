@@ -19,7 +19,7 @@ from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
 from halo_forge.runs.resume import Resumption, check_weights, start_over, started_run, stored_prompt_revision
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
+from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.events import Note
 from support.comparing import RUN
 from support.running import Events, other_run, read_json, refusal, run, spec, write_answers, write_lines, write_problems
@@ -107,6 +107,14 @@ def test_a_run_whose_first_sample_failed_takes_any_settings() -> None:
     write_answers("other.jsonl", z=["text"])
     assert run(model="scripted:other.jsonl")[0].missing == 4
     assert run(samples=1)[0].total == 2
+
+
+def test_texts_without_any_verdict_take_other_settings_of_the_judge() -> None:
+    with RunStore.open(FILES.result, identity_of(problem_set(A))) as store:
+        judge(store, sample(0, "a"), Outcome.JUDGE_ERROR)
+    other = {"verifier": "gcc", "tools": {"gcc": "12"}, "sandbox": {"tier": "unsafe"}}
+    store, _ = resumed(problem_set(A), other)
+    assert (store.identity, list(store.waiting_keys)) == (identity_of(problem_set(A), **other), [("a", 0)])
 
 
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
