@@ -35,7 +35,7 @@ from halo_forge.store.identity import (
 )
 from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.resume import OnVerdict, peek
-from halo_forge.store.run import back_up_run
+from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
@@ -174,6 +174,8 @@ class Resumption:
             _check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
+        if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes
+            return requested
 
         adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
         adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since

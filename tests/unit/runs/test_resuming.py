@@ -117,6 +117,13 @@ def test_texts_without_any_verdict_take_other_settings_of_the_judge() -> None:
     assert (store.identity, list(store.waiting_keys)) == (identity_of(problem_set(A), **other), [("a", 0)])
 
 
+def test_the_engine_of_deleted_samples_is_not_listed() -> None:
+    store_run(identity_of(problem_set(A)))
+    FILES.samples.rename(FILES.result)
+    newer = MODEL | {"engine_version": "2"}
+    assert resumed(problem_set(A), {"model": newer})[0].identity["model"] == newer
+
+
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     store_run(identity_of(problem_set(A, B)))
     reworded = problem_set(replace(A, prompt="New."), B)
