@@ -22,6 +22,7 @@ from halo_forge.problems.fields import is_prose
 from halo_forge.runs.identity import FORMAT, Hashes, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
+from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Language, Problem
 
 
@@ -114,23 +115,28 @@ def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, s
     """Find the selection of problems that has the stored hash: as it is read now, or else with its former ids."""
     no_match = EarlierProblems(hashes=None, renamed={}, are_corrected=False)
     count = stored.get("count")
-    if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):
+    if type(count) is not int or count < 1:
         return no_match
-    candidates = [problems.limited(count)]
-    with contextlib.suppress(UserError):  # the file has changed since then
-        candidates.append(load_problems(spec.prompts, count))  # the current selection may differ from the stored one
+    candidates, predates_run = [problems.limited(count)], False
+    if isinstance(path := spec.prompts, str):
+        predates_run = os.path.isfile(path) and os.stat(path).st_mtime_ns < files.run.stat().st_mtime_ns
+        with contextlib.suppress(UserError):  # the file has changed since then
+            candidates.append(load_problems(path, count))  # the current selection may differ from the stored one
     candidates = [candidate for candidate in candidates if len(candidate.problems) == count]
     for candidate in candidates:
         if candidate.hash == stored.get("hash"):
             return EarlierProblems(problem_hashes(candidate), {}, are_corrected=False)
     # A single hash cannot show whether the tests or the prompts changed. So the file has to be older than the
     # unfinished run, or the user has to confirm it with --rejudge.
-    predates_run = os.path.isfile(spec.prompts) and os.stat(spec.prompts).st_mtime_ns < files.run.stat().st_mtime_ns
     is_trusted = spec.rejudge or (predates_run and not files.result.exists())
+    progress = peek(files)
+    sampled = {name for name, _ in progress.judged | progress.waiting}
     for candidate in candidates:
         former_ids = {new_id: old_id for old_id, new_id in candidate.earlier_ids.items()}
+        renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
         with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in candidate.problems]
-        if problems_hash(with_old_ids) == stored.get("hash") or (is_trusted and candidate.name == stored.get("name")):
-            renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
+        has_all_sampled = sampled <= {*renamed, *(problem.id for problem in candidate.problems)}
+        is_likely = candidate.name == stored.get("name") and (has_all_sampled or candidate is candidates[-1])
+        if problems_hash(with_old_ids) == stored.get("hash") or (is_trusted and is_likely):
             return EarlierProblems(problem_hashes(candidate), renamed, are_corrected=True)
     return no_match

@@ -180,7 +180,8 @@ class Resumption:
         adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
         adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        if adds_problems or adds_tools or adds_samples or not keeps_verdicts:
+        adds_hashes = "format" not in stored  # the first format has none for each problem, and merge needs them
+        if adds_problems or adds_tools or adds_samples or adds_hashes or not keeps_verdicts:
             return _extended_identity(resumed, requested, hashes, keeps_verdicts)
         return resumed
 
@@ -189,7 +190,7 @@ class Resumption:
         hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
-            advice = "; if only their tests changed, --rejudge keeps the texts" if can_rejudge else ""
+            advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
             changes = [f"other problems{advice}"]
         else:
             hashes = self._binding_hashes(files, hashes, requested["problems"])

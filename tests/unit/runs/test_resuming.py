@@ -22,7 +22,18 @@ from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.events import Note
 from support.comparing import RUN
-from support.running import Events, other_run, read_json, refusal, run, spec, write_answers, write_lines, write_problems
+from support.running import (
+    Events,
+    other_run,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    spec,
+    write_answers,
+    write_lines,
+    write_problems,
+)
 from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -278,10 +289,30 @@ def test_the_first_format_has_one_hash_for_all_problems() -> None:
     assert earlier(problems, hash="x") == unknown
 
 
+def store_first_format(problems: ProblemSet) -> None:
+    stored = {name: value for name, value in identity_of(problems).items() if name != "format"}
+    store_run(stored | {"problems": {"name": "p", **problems.summary()}}, problems.problems[0].id)
+
+
+def test_a_run_of_the_first_format_gets_a_hash_for_each_problem_also_from_rows() -> None:
+    store_first_format(problems := load_problems("p.jsonl"))
+    store, _ = resumed(problems, prompts=read_lines("p.jsonl"))
+    assert (store.identity, list(store.judged_keys)) == (identity_of(problems), [("a", 0)])
+
+
+def test_the_first_format_keeps_its_texts_if_the_problems_are_selected_in_another_order() -> None:
+    write_problems("ab", id=None)
+    store_first_format(load_problems("p.jsonl", 1))
+    write_lines("p.jsonl", [row | {"task_id": name} for row, name in zip(read_lines("p.jsonl"), "ab", strict=True)])
+    problems = load_problems("p.jsonl")
+    store, _ = resumed(replace(problems, problems=problems.problems[::-1]), rejudge=True)
+    assert list(store.waiting_keys) == [("a", 0)]
+
+
 def test_unknown_problems_of_the_first_format_are_another_run() -> None:
     store_run({name: value for name, value in identity_of(problem_set(A)).items() if name != "format"})
     assert refusal(resumed, problem_set(A)) == other_run(
-        "other problems; if only their tests changed, --rejudge keeps the texts"
+        "other problems; if only the tests in their file changed, --rejudge keeps the texts"
     )
     for settings in ({"rejudge": True}, {"samples_file": "s.jsonl"}):
         assert refusal(resumed, problem_set(A), **settings) == other_run("other problems")
