@@ -104,7 +104,11 @@ def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifie
         yield replace(problem, language=Language.CPP)
 
     # In the cells of a table, they kept carriage returns and the space after a comma.
-    is_spreadsheet = source.lower().removesuffix(".gz").endswith((".csv", ".tsv", ".xlsx"))
+    extension = Path(source.lower().removesuffix(".gz")).suffix
+    if extension in (".json", ".jsonl", ".ndjson"):
+        yield problem
+        return
+    is_spreadsheet = extension in (".csv", ".tsv", ".xlsx")
     for prompt in dict.fromkeys((problem.prompt, problem.prompt.replace("\n", "\r\n"), f" {problem.prompt}")):
         yield replace(problem, prompt=prompt)
         if is_spreadsheet and stored["format"] == 2:  # it overlooked columns with other spellings, such as `Language`

@@ -162,9 +162,9 @@ def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it(stored_for
 
 
 def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id() -> None:
-    misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")
+    misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")  # from a table
     store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
-    store, notes = resumed(problem_set(A, earlier_ids={"1": "a"}))
+    store, notes = resumed(problem_set(A, source="p.csv", earlier_ids={"1": "a"}))
     why = "the tests have changed, or this version reads the problems differently"
     assert notes == [f"note: {why}, so the stored samples are judged again"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
@@ -246,6 +246,11 @@ def test_only_format_2_took_a_problem_with_the_tests_of_a_data_set_for_cpp(keys:
         earlier = earlier_problems(FILES, stored | {"format": stored_format}, problems, spec())
         assert earlier is not None
         assert earlier.are_corrected is (stored_format == 2)
+
+
+def test_a_space_before_a_prompt_in_json_was_never_misread() -> None:
+    store_run(identity_of(problem_set(replace(A, prompt=f" {A.prompt}"))) | {"format": 5})
+    assert refusal(resumed, problem_set(A)) == other_run("prompt or sampling of 1 problem, such as 'a'")
 
 
 def test_the_language_of_another_verifier_is_no_misreading() -> None:
