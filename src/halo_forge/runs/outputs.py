@@ -25,6 +25,7 @@ from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 
 _MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
 _OUR_VERDICT = re.compile(rf"passed|timed out|not judged: |failed: ({'|'.join(Outcome)})\b")  # see `to_human_eval`
+_FOLDER_ENDINGS = ("", ".", "..")  # a path with one of these after its last slash cannot be a file
 _IS_PAGE = head_matches(rb'<meta name="generator" content="halo-forge ')
 _IS_SAMPLES = lines_with("problem_id", "index", "text", "times")
 
@@ -228,7 +229,7 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
 
 
 def _is_folder(user_path: str) -> bool:
-    return user_path.endswith("/") or os.path.isdir(user_path)
+    return os.path.basename(user_path) in _FOLDER_ENDINGS or os.path.isdir(user_path)
 
 
 def file_or_in_folder(user_path: str, name: str) -> Path:
@@ -246,12 +247,12 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     if user_path == "":  # as from a shell variable that is not set
         raise StoreError("an empty --output does not name a file; try --output results/x.json")
     path = Path(user_path)
-    if str(user_path).endswith("/") or not path.name:  # "." has no name
+    if os.path.basename(user_path) in _FOLDER_ENDINGS:
         return path / f"{name}.json"
 
     is_device = is_special_file(path)  # `declare` refuses it
     file = path if path.suffix or is_device else path.with_name(f"{path.name}.json")
-    has_run = os.path.exists(file.with_name(f"{result_name(file)}.run.json"))
+    has_run = file != path and os.path.exists(f"{path}.run.json")
     # A stored run is resumed, even if a directory of the same name exists by now.
     return path / f"{name}.json" if os.path.isdir(path) and not has_run else file
 

@@ -34,11 +34,15 @@ pytestmark = pytest.mark.usefixtures("folder")
         ("started", "started.json"),
         ("started/", "started/name.json"),
         ("pipe", "pipe"),
+        ("v1.5", "v1.5/name.json"),
+        ("x/.", "x/name.json"),
+        ("x/..", "x/../name.json"),
     ],
 )
 def test_the_result_file_for_an_output(typed: str | None, path: str) -> None:
-    for name in ("folder", "started"):
+    for name in ("folder", "started", "v1.5"):
         Path(name).mkdir()
+    Path("v1.5.run.json").touch()
     Path("started.run.json").touch()
     os.mkfifo("pipe")
     assert result_file(typed, "name") == Path(path)
