@@ -24,7 +24,7 @@ from halo_forge.store.ownership import Output, beside, declare, document_with, h
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 
 _MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
-_OUR_VERDICT = re.compile(rf"passed|timed out|not judged: |failed: ({'|'.join(Outcome)})\b")  # see `to_human_eval`
+_OUR_VERDICT = re.compile(rf"passed$|timed out$|not judged: |failed: ({'|'.join(Outcome)})\b")  # see `to_human_eval`
 _FOLDER_ENDINGS = ("", ".", "..")  # a path with one of these after its last slash cannot be a file
 _IS_PAGE = head_matches(rb'<meta name="generator" content="halo-forge ')
 _IS_SAMPLES = lines_with("problem_id", "index", "text", "times")

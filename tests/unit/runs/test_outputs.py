@@ -125,7 +125,8 @@ def test_the_results_of_each_sample_replace_only_their_like() -> None:
     for content in ("", '{"result": "passed", "passed": true}\n\n', '{"result": "failed: no_code", "passed": false}'):
         file.write_text(content)
         assert declared(samples_file="s.jsonl.gz", results_jsonl=True).sample_results == file
-    for content in ("text", "[]", '{"result": 1}', '{"result": "failed: name x is not defined", "passed": false}'):
+    others = ("failed: name x is not defined", "passed 3 of 5 tests", "timed out after 3 s")
+    for content in ("text", "[]", '{"result": 1}', *(f'{{"result": "{text}", "passed": false}}' for text in others)):
         file.write_text(content)
         with pytest.raises(StoreError, match="move it, or leave out --results-jsonl"):
             declared(samples_file="s.jsonl.gz", results_jsonl=True)
