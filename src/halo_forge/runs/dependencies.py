@@ -33,11 +33,14 @@ def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str], *, allow_a
     return replace(problems, problems=tuple(marked))
 
 
-def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) -> dict[str, str]:
+def dependency_versions(
+    tasks: Tasks, problems: ProblemSet, listener: Listener, python: str | None = None
+) -> dict[str, str]:
     """The dependencies' versions by name, for the ``tools`` setting. Raises `DependencyError` if one is missing."""
     needed = list(tasks.dependencies(problems.problems))
     is_description = " " in problems.source and not os.path.exists(problems.source)  # of rows, or of a plug-in
-    versions = store.versions(needed, "SET" if is_description else problems.source)
+    options = () if python is None else ("--python", python)  # a project's setup is built for one environment
+    versions = store.versions(needed, "SET" if is_description else problems.source, *options)
     states = ((dependency.name, dependency.state()) for dependency in needed)
     # An installed dependency has a remark only if its download failed, and Debian's package took its place.
     if replaced := [name for name, state in states if state is not None and state.remark]:

@@ -178,7 +178,7 @@ def open_judging(
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
         problems = mark_unavailable(adapt_to_verifier(problems, settings.verifier, listener))
-        tools |= dependency_versions(opened.tasks, problems, listener)
+        tools |= dependency_versions(opened.tasks, problems, listener, config.python)
         special_judge.prepare(problems.problems)
         check_frameworks(opened.tasks.programs, problems.problems)
         workers = settings.worker_count

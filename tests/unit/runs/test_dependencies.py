@@ -68,6 +68,9 @@ def test_only_a_name_or_a_path_is_advised_for_data_prepare(
     tasks: Any = SimpleNamespace(dependencies=lambda problems: [missing])
     message = refusal(dependency_versions, tasks, replace(BOTH, source=source), Events())
     assert message == f"the dependency 'd' is not prepared; run: halo-forge data prepare {advised}"
+    assert (
+        refusal(dependency_versions, tasks, replace(BOTH, source=source), Events(), "env") == f"{message} --python env"
+    )
 
 
 def test_a_cross_compiler_judges_problems_without_their_tests() -> None:

@@ -114,18 +114,18 @@ def installed() -> dict[str, str]:
     return {state.name: state.version for state in states if state.version is not None}
 
 
-def versions(dependencies: Iterable[Dependency], set_name: str = "SET") -> dict[str, str]:
+def versions(dependencies: Iterable[Dependency], set_name: str = "SET", *options: str) -> dict[str, str]:
     """The versions of some dependencies, by name.
 
     Raises:
-        DependencyError: a dependency is not installed. The message suggests ``data prepare`` for `set_name`.
+        DependencyError: a dependency is not installed. The message suggests ``data prepare`` with the other arguments.
     """
     version_by_name = {}
     for dependency in dependencies:
         state = dependency.state()
         if state is None or state.version is None:
             why = "is not prepared" if state is None else f"could not be prepared ({state.remark})"
-            advice = f"run: halo-forge data prepare {shlex.quote(set_name)}"
+            advice = f"run: halo-forge data prepare {shlex.join([set_name, *options])}"
             raise DependencyError(f"the dependency {quote(dependency.name)} {why}; {advice}")
         version_by_name[dependency.name] = state.version
     return version_by_name
