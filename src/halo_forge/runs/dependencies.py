@@ -45,5 +45,5 @@ def dependency_versions(
     # An installed dependency has a remark only if its download failed, and Debian's package took its place.
     if replaced := [name for name, state in states if state is not None and state.remark]:
         subject = pluralise(len(replaced), "dependency is", "dependencies are")
-        listener(Note(f"note: {subject} Debian's, in other versions: {replaced[0]} is {versions[replaced[0]]}"))
+        listener(Note(f"note: {subject} Debian's: {replaced[0]} is {versions[replaced[0]]}"))
     return versions

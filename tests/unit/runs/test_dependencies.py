@@ -52,7 +52,7 @@ def test_replaced_dependencies_are_named(monkeypatch: pytest.MonkeyPatch, remark
     monkeypatch.setattr(store, "versions", lambda listed, source: {one.name: source for one in listed})
     events = Events()
     assert dependency_versions(tasks, BOTH, events) == {one.name: "set.jsonl" for one in needed}
-    assert events.notes == [f"note: {subject} Debian's, in other versions: d2 is set.jsonl"]
+    assert events.notes == [f"note: {subject} Debian's: d2 is set.jsonl"]
 
 
 @pytest.mark.parametrize(
