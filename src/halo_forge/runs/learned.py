@@ -60,7 +60,9 @@ def _learned_in_cycle(cycle: Path) -> list[Fingerprint]:
         first = cycle.with_name("cycle_1")  # the sham has no samples of its own
         counts = decode_line((first / "samples.json").read_bytes())["problems"]
         problems = intact_lines(first / "samples.problems.jsonl", decode_line)
-        return [Fingerprint.of_text(row["prompt"], counts[row["id"]]["hash"]) for row in problems if row["id"] in ids]
+        hashes = {name: [count["hash"]] for name, count in counts.items()}  # only of problems with a verdict
+        learned = (row for row in problems if row["id"] in ids)
+        return [Fingerprint.of_text(row["prompt"], *hashes.get(row["id"], ())) for row in learned]
     return []
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import textwrap
 import threading
 from dataclasses import replace
@@ -169,6 +170,14 @@ def test_the_folder_of_its_cycle_says_what_a_model_of_version_1_1_has_learned() 
     seen = among(problems, learned_at(EARLIER / "training/cycle_1/final_model"))
     assert [one.id for one in seen] == (EARLIER / "training/train.ids").read_text().split()
     assert learned_at(EARLIER / "model") == []
+
+
+def test_a_model_of_version_1_1_has_also_learned_problems_without_a_verdict_in_cycle_1(tmp_path: Path) -> None:
+    cycle = Path(shutil.copytree(EARLIER / "training/cycle_1", tmp_path / "cycle_1"))
+    result = json.loads((cycle / "samples.json").read_text())
+    del result["problems"]["figs"]
+    (cycle / "samples.json").write_text(json.dumps(result))
+    assert len(learned_at(cycle / "final_model")) == 6
 
 
 @pytest.mark.parametrize(
