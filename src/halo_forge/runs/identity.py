@@ -126,7 +126,7 @@ def add_sandbox(store: RunStore, tier: str, listener: Listener) -> None:
     """Record that the sandbox `tier` is about to judge samples of the run."""
     stored = store.identity["sandbox"]
     if tier not in tiers_of(stored):
-        listener(Note(f"note: the run was started in the {stored['tier']} sandbox, and resumes in the {tier} one"))
+        listener(Note(f"note: the run has used the {stored['tier']} sandbox, and resumes in the {tier} one"))
         store.update_identity({**store.identity, "sandbox": with_tiers(stored, [tier])})
 
 

@@ -420,7 +420,7 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
         "model": MODEL | added | {"devices": [{"device": "CPU", "gpu_layers": None, "layers": None}]},
         "sandbox": {"tier": "strict", "also": ["confined"]},
     }
-    assert events[1:] == [Note("note: the run was started in the strict sandbox, and resumes in the confined one")]
+    assert events[1:] == [Note("note: the run has used the strict sandbox, and resumes in the confined one")]
 
 
 def test_a_check_of_a_servers_weights_that_is_not_conclusive_is_a_note() -> None:
