@@ -78,12 +78,9 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) ->
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
     renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
-    migrated_hashes = before | {
-        "hashes": {renamed.get(name, name): value for name, value in hashes.items()},
-        "prompts": {name: value for name, value in prompts.items() if name not in recognised}
-        | {problem.id: prompt_hash(problem) for problem in recognised.values()},
-    }
-    return EarlierProblems(migrated_hashes, renamed, are_corrected)
+    migrated = {kind: {renamed.get(name, name): value for name, value in before[kind].items()} for kind in before}
+    migrated["prompts"] |= {problem.id: prompt_hash(problem) for problem in recognised.values()}
+    return EarlierProblems(migrated, renamed, are_corrected)
 
 
 def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifier: str) -> Iterator[Problem]:
