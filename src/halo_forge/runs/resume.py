@@ -53,10 +53,10 @@ def started_run(files: RunFiles) -> JSONObject:
 def start_over(spec: RunSpec) -> RunSpec:
     """Apply ``--fresh`` now to a run that starts later. Returns the spec to start it with."""
     files = RunFiles.of(Path(str(spec.output)))
-    if identity := read_identity(files):
-        RunStore.open(files.result, identity, fresh=True).close()
-    else:  # such as a result that was kept without its other files
-        back_up_run(files)
+    if not (identity := read_identity(files)):
+        back_up_run(files)  # such as a result that was kept without its other files
+        return spec
+    RunStore.open(files.result, identity, fresh=True).close()
     return spec.model_copy(update={"fresh": False})
 
 
