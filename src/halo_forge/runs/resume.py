@@ -10,7 +10,7 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
@@ -23,7 +23,7 @@ from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.files import back_up, store_errors
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
@@ -33,8 +33,9 @@ from halo_forge.store.identity import (
     read_identity,
     resumed_identity,
 )
-from halo_forge.store.lines import encode_document
+from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.resume import OnVerdict, peek
+from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
@@ -53,7 +54,7 @@ def start_over(spec: RunSpec) -> RunSpec:
     """Apply ``--fresh`` now to a run that starts later. Returns the spec to start it with."""
     files = RunFiles.of(Path(str(spec.output)))
     if not (identity := read_identity(files)):
-        back_up(files, files_with_work(files))  # such as a result that was kept without its other files
+        back_up_run(files)  # such as a result that was kept without its other files
         return spec
     RunStore.open(files.result, identity, fresh=True).close()
     return spec.model_copy(update={"fresh": False})
@@ -168,15 +169,20 @@ class Resumption:
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
         hashes = self._check_same_texts(files, resumed, requested)
-        self._check_same_verdicts(files, resumed, requested, hashes)
+        keeps_verdicts = not self.rejudges and _has_verdicts(files)
+        if keeps_verdicts:
+            _check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
+        if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes
+            return requested
 
         adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
         adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        if adds_problems or adds_tools or adds_samples or self.rejudges:
-            return self._extended_identity(resumed, requested, hashes)
+        adds_hashes = "format" not in stored  # the first format has none for each problem, and merge needs them
+        if adds_problems or adds_tools or adds_samples or adds_hashes or not keeps_verdicts:
+            return _extended_identity(resumed, requested, hashes, keeps_verdicts)
         return resumed
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
@@ -184,60 +190,68 @@ class Resumption:
         hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
-            advice = "; if only their tests changed, --rejudge keeps the texts" if can_rejudge else ""
+            advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
             changes = [f"other problems{advice}"]
         else:
-            hashes = self._binding_hashes(files, hashes, requested["problems"]["hashes"])
-            changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
+            hashes = self._binding_hashes(files, hashes, requested["problems"])
+            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], ("prompts", "forms"))
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:
             raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes
 
-    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Mapping[str, str]) -> Hashes:
+    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Hashes) -> Hashes:
         """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-        if not _problem_changes("tests", stored["hashes"], requested):  # no need to read the samples
+        if not _problem_changes("anything", stored, requested, stored.keys()):  # no need to read the samples
             return stored
 
         progress = peek(files)
-        unjudged = requested.keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
+        unjudged = requested["hashes"].keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
         waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
         unanswered = unjudged - {self.renamed.get(name, name) for name, _ in waiting}
-        return {
-            "hashes": {name: value for name, value in stored["hashes"].items() if name not in unjudged},
-            "prompts": {name: value for name, value in stored["prompts"].items() if name not in unanswered},
-        }
-
-    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
-        """Raise `StoreError` if verdicts of other settings would be kept."""
-        changes = judging_differences(stored, requested)
-        changes += _problem_changes("tests", hashes["hashes"], requested["problems"]["hashes"])
-        if not changes or self.rejudges:
-            return
-        what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
-        if "samples_file" in requested:
-            raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-        advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
-        raise JudgedDifferently(f"{what}; {advice}")
-
-    def _extended_identity(self, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> JSONObject:
-        """The requested identity, merged with the stored identity's record of the samples that are kept."""
-        problems = requested["problems"]
-        # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
-        keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
-        earlier_tools = {} if self.rejudges else as_object(stored.get("tools"))
-        return {
-            **requested,
-            **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
-            "format": stored["format"] if keeps_format else FORMAT,
-            "model": stored.get("model"),  # lists the engine versions of all sessions
-            "sandbox": requested["sandbox"] if self.rejudges else stored["sandbox"],
-            "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
-            "tools": {**earlier_tools, **requested["tools"]},
-        }
+        unbound = {"hashes": unjudged, "prompts": unanswered, "forms": unanswered}
+        return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
 
 
-def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:
-    changed = [name for name in requested if name in stored and stored[name] != requested[name]]
+def _has_verdicts(files: RunFiles) -> bool:
+    lines = (line for one in (files, *files.of_all_tries()) for line in intact_lines(one.samples, decode_judged))
+    return any(line.verdict.score is not None for line in lines)
+
+
+def _check_same_verdicts(files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
+    """Raise `StoreError` if the stored verdicts are of other settings."""
+    changes = judging_differences(stored, requested)
+    changes += _problem_changes("tests", hashes, requested["problems"], ("hashes",))
+    if not changes:
+        return
+    what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
+    if "samples_file" in requested:
+        raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
+    advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
+    raise JudgedDifferently(f"{what}; {advice}")
+
+
+def _extended_identity(stored: JSONObject, requested: JSONObject, hashes: Hashes, keeps_verdicts: bool) -> JSONObject:
+    """The requested identity, merged with the stored identity's record of the samples that are kept."""
+    problems = requested["problems"]
+    # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
+    keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
+    earlier_tools = as_object(stored.get("tools")) if keeps_verdicts else {}
+    return {
+        **requested,
+        **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
+        "format": stored["format"] if keeps_format else FORMAT,
+        "model": stored.get("model"),  # lists the engine versions of all sessions
+        "sandbox": stored["sandbox"] if keeps_verdicts else requested["sandbox"],
+        "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
+        "tools": {**earlier_tools, **requested["tools"]},
+    }
+
+
+def _problem_changes(what: str, stored: Hashes, requested: Hashes, kinds: Collection[str]) -> list[str]:
+    def has_changed(name: str) -> bool:
+        return any(name in stored[kind] and stored[kind][name] != requested[kind][name] for kind in kinds)
+
+    changed = list(filter(has_changed, requested["hashes"]))
     return [f"{what} of {pluralise(len(changed), 'problem')}, such as '{changed[0]}'"] if changed else []

@@ -17,12 +17,23 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
-from halo_forge.runs.resume import Resumption, check_weights, started_run, stored_prompt_revision
+from halo_forge.runs.resume import Resumption, check_weights, start_over, started_run, stored_prompt_revision
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
+from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.events import Note
 from support.comparing import RUN
-from support.running import Events, other_run, read_json, refusal, spec, write_lines, write_problems
+from support.running import (
+    Events,
+    other_run,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    spec,
+    write_answers,
+    write_lines,
+    write_problems,
+)
 from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -84,6 +95,46 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
     assert resumed(problem_set(B), {"tools": {"go": "2"}}, rejudge=True)[0].identity["tools"] == {"go": "2"}
 
 
+def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
+    code_a, code_b = (replace(problem, prompt_seems_code=True) for problem in (A, B))
+    store_run(identity_of(problem_set(code_a, code_b)))
+    assert refusal(resumed, problem_set(A, B)) == other_run("prompt or sampling of 1 problem, such as 'a'")
+    stored = resumed(problem_set(code_a, B))[0].identity
+    assert stored == identity_of(problem_set(code_a, B))
+
+    del stored["problems"]["forms"]  # as earlier versions wrote it
+    write_lines("r.run.json", [stored])
+    assert list(resumed(problem_set(code_a, B))[0].judged_keys) == [("a", 0)]
+
+
+def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
+    run(samples=1)
+    FILES.run.unlink()
+    start_over(spec(fresh=True))
+    assert run(samples=1)[0].total == 2
+
+
+def test_a_run_whose_first_sample_failed_takes_any_settings() -> None:
+    write_answers("other.jsonl", z=["text"])
+    assert run(model="scripted:other.jsonl")[0].missing == 4
+    assert run(samples=1)[0].total == 2
+
+
+def test_texts_without_any_verdict_take_other_settings_of_the_judge() -> None:
+    with RunStore.open(FILES.result, identity_of(problem_set(A))) as store:
+        judge(store, sample(0, "a"), Outcome.JUDGE_ERROR)
+    other = {"verifier": "gcc", "tools": {"gcc": "12"}, "sandbox": {"tier": "unsafe"}}
+    store, _ = resumed(problem_set(A), other)
+    assert (store.identity, list(store.waiting_keys)) == (identity_of(problem_set(A), **other), [("a", 0)])
+
+
+def test_the_engine_of_deleted_samples_is_not_listed() -> None:
+    store_run(identity_of(problem_set(A)))
+    FILES.samples.rename(FILES.result)
+    newer = MODEL | {"engine_version": "2"}
+    assert resumed(problem_set(A), {"model": newer})[0].identity["model"] == newer
+
+
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     store_run(identity_of(problem_set(A, B)))
     reworded = problem_set(replace(A, prompt="New."), B)
@@ -111,9 +162,9 @@ def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it(stored_for
 
 
 def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id() -> None:
-    misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")
+    misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")  # from a table
     store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
-    store, notes = resumed(problem_set(A, earlier_ids={"1": "a"}))
+    store, notes = resumed(problem_set(A, source="p.csv", earlier_ids={"1": "a"}))
     why = "the tests have changed, or this version reads the problems differently"
     assert notes == [f"note: {why}, so the stored samples are judged again"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
@@ -137,7 +188,7 @@ def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, i
     stored = identity_of(problem_set(former)) | {"format": 2}
     prompts = {"a": prompt_hash(current if is_recognised else former)}
     assert earlier_problems(FILES, stored, problem_set(current, source="p.csv"), spec()) == EarlierProblems(
-        {"hashes": {"a": former.hash}, "prompts": prompts}, {}, are_corrected=is_recognised
+        {"hashes": {"a": former.hash}, "prompts": prompts, "forms": {"a": "prose"}}, {}, are_corrected=is_recognised
     )
 
 
@@ -197,6 +248,11 @@ def test_only_format_2_took_a_problem_with_the_tests_of_a_data_set_for_cpp(keys:
         assert earlier.are_corrected is (stored_format == 2)
 
 
+def test_a_space_before_a_prompt_in_json_was_never_misread() -> None:
+    store_run(identity_of(problem_set(replace(A, prompt=f" {A.prompt}"))) | {"format": 5})
+    assert refusal(resumed, problem_set(A)) == other_run("prompt or sampling of 1 problem, such as 'a'")
+
+
 def test_the_language_of_another_verifier_is_no_misreading() -> None:
     store_run(identity_of(problem_set(CPP)) | {"format": 5})
     as_rust = problem_set(replace(CPP, language=Language.RUST, language_is_inferred=True))
@@ -238,10 +294,30 @@ def test_the_first_format_has_one_hash_for_all_problems() -> None:
     assert earlier(problems, hash="x") == unknown
 
 
+def store_first_format(problems: ProblemSet) -> None:
+    stored = {name: value for name, value in identity_of(problems).items() if name != "format"}
+    store_run(stored | {"problems": {"name": "p", **problems.summary()}}, problems.problems[0].id)
+
+
+def test_a_run_of_the_first_format_gets_a_hash_for_each_problem_also_from_rows() -> None:
+    store_first_format(problems := load_problems("p.jsonl"))
+    store, _ = resumed(problems, prompts=read_lines("p.jsonl"))
+    assert (store.identity, list(store.judged_keys)) == (identity_of(problems), [("a", 0)])
+
+
+def test_the_first_format_keeps_its_texts_if_the_problems_are_selected_in_another_order() -> None:
+    write_problems("ab", id=None)
+    store_first_format(load_problems("p.jsonl", 1))
+    write_lines("p.jsonl", [row | {"task_id": name} for row, name in zip(read_lines("p.jsonl"), "ab", strict=True)])
+    problems = load_problems("p.jsonl")
+    store, _ = resumed(replace(problems, problems=problems.problems[::-1]), rejudge=True)
+    assert list(store.waiting_keys) == [("a", 0)]
+
+
 def test_unknown_problems_of_the_first_format_are_another_run() -> None:
     store_run({name: value for name, value in identity_of(problem_set(A)).items() if name != "format"})
     assert refusal(resumed, problem_set(A)) == other_run(
-        "other problems; if only their tests changed, --rejudge keeps the texts"
+        "other problems; if only the tests in their file changed, --rejudge keeps the texts"
     )
     for settings in ({"rejudge": True}, {"samples_file": "s.jsonl"}):
         assert refusal(resumed, problem_set(A), **settings) == other_run("other problems")
@@ -344,7 +420,7 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
         "model": MODEL | added | {"devices": [{"device": "CPU", "gpu_layers": None, "layers": None}]},
         "sandbox": {"tier": "strict", "also": ["confined"]},
     }
-    assert events[1:] == [Note("note: the run was started in the strict sandbox, and resumes in the confined one")]
+    assert events[1:] == [Note("note: the run has used the strict sandbox, and resumes in the confined one")]
 
 
 def test_a_check_of_a_servers_weights_that_is_not_conclusive_is_a_note() -> None:
