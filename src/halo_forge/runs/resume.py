@@ -21,8 +21,8 @@ from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
-from halo_forge.runs.spec import GAP_LIMITS, RunSpec
-from halo_forge.store import RunFiles, RunStore
+from halo_forge.runs.spec import GAP_LIMITS, RunSpec, StageSpec
+from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import back_up, store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
@@ -129,6 +129,7 @@ class Resumption:
     def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
         """Start or resume the run. Raises `StoreError` if the stored run has other settings, or cannot be written."""
         raises_limit = step_limit.raises_limit(self.stored, self.spec)
+        requested = Scope(self.identity["problems"]["hashes"], self.spec.samples_each)
         store = RunStore.open(
             self.output,
             self.identity,
@@ -136,6 +137,7 @@ class Resumption:
             rejudge=self.rejudges,
             renamed=self.renamed,
             retry_refused=self.spec.retry_refused,
+            scope=None if isinstance(self.spec, StageSpec) else requested,
             continues=step_limit.ended_at_limit if raises_limit else None,
             on_verdict=on_verdict,
             reconcile=self.reconcile,

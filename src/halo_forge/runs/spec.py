@@ -394,5 +394,9 @@ class RunSpec(RunSettings, frozen=True):
         return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)] + server_lists
 
 
+class StageSpec(RunSpec, frozen=True):
+    """One stage of a decision. Its ``--retry-refused`` also reopens the samples that only later stages request."""
+
+
 class TrainingRunSpec(RunSpec, frozen=True):
     """A run whose samples a model learns from. Its problems get `Problem.for_training`."""

@@ -37,7 +37,7 @@ from halo_forge.store.lines import (
 )
 from halo_forge.store.pending import PendingResult
 from halo_forge.store.reopening import SampleFilter, is_refused, remove_orphaned_tries, reopen, stored_samples
-from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
+from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
 
@@ -99,6 +99,7 @@ class RunStore(Closeable):
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
         retry_refused: bool = False,
+        scope: Scope | None = None,
         continues: SampleFilter | None = None,
     ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
@@ -113,6 +114,7 @@ class RunStore(Closeable):
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             retry_refused: generate the samples again that a server refused. The time that they took is not kept.
+            scope: limits `retry_refused` to these samples.
             continues: selects the episodes to continue under the new identity (a higher step limit). The old result and
                 its samples are kept in a backup.
 
@@ -151,7 +153,7 @@ class RunStore(Closeable):
                 disk.atomic_write(files.run, [encode_document(identity)], locks=locks)
 
             if retry_refused:
-                reopen(files, identity, is_refused)
+                reopen(files, identity, lambda sample: is_refused(sample) and (scope is None or scope.has(sample.key)))
             remove_orphaned_tries(files)
             return cls(files, locks, identity, resume(files, on_verdict or (lambda *_: None)))
 

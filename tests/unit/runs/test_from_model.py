@@ -16,9 +16,11 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
 from halo_forge.runs import from_model, opening_notes
+from halo_forge.runs.execute import execute
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import open_judging
+from halo_forge.runs.spec import RunSpec, StageSpec
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore
 from halo_forge.tasks.base import SetUp
@@ -30,6 +32,7 @@ from halo_forge.version import PROMPT_REVISION, __version__
 from support.running import (
     NO_CODE,
     RIGHT,
+    Events,
     FakeEngine,
     change_problems,
     other_run,
@@ -392,6 +395,15 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
     write_lines("r.samples.jsonl", [line | {"refusal": "No."} for line in read_lines("r.samples.jsonl")])
     assert run(retry_refused=True)[1].counts()[-1] == (2, 2, 2)  # no sample of b is kept
     assert run(fresh=True)[1].counts()[-1] == (2, 2, 2)
+
+
+@pytest.mark.parametrize(("kind", "kept"), [(RunSpec, [("a", 1), ("b", 0), ("b", 1)]), (StageSpec, [])])
+def test_only_a_decision_reopens_refused_samples_that_are_not_requested(kind: type[RunSpec], kept: list[Any]) -> None:
+    run()
+    write_lines("r.samples.jsonl", [line | {"refusal": "No."} for line in read_lines("r.samples.jsonl")])
+    execute(kind(**spec(retry_refused=True, limit=1, samples=1).given()), Events(), threading.Event())
+    refused = [(line["problem_id"], line["index"]) for line in read_lines("r.samples.jsonl") if "refusal" in line]
+    assert sorted(refused) == kept
 
 
 def test_the_results_of_each_sample_lack_the_verdicts_that_no_longer_count(monkeypatch: pytest.MonkeyPatch) -> None:

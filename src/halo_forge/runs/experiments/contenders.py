@@ -31,7 +31,7 @@ from halo_forge.runs.identity import problem_hashes, stored_hashes
 from halo_forge.runs.inputs import id_file
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import OLD_VERDICTS_NOTE
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSpec, StageSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
@@ -109,7 +109,7 @@ class SampledModel:
         return self._execute(settings | {"rejudge": True})
 
     def _execute(self, settings: dict[str, Any]) -> Result:
-        return execute_in_child(RunSpec(**settings), self._forward_event, self.cancel)
+        return execute_in_child(StageSpec(**settings), self._forward_event, self.cancel)
 
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
