@@ -38,6 +38,7 @@ from halo_forge.store.lines import (
 from halo_forge.store.pending import PendingResult
 from halo_forge.store.reopening import SampleFilter, is_refused, remove_orphaned_tries, reopen, stored_samples
 from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, rename_waiting, requeue_judged, resume
+from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
 
@@ -306,10 +307,11 @@ class RunStore(Closeable):
             disk.remove(self.files.pending)
 
     def finish(self) -> None:
-        """Sync everything to the disk. If no sample waits for a verdict, delete ``x.generated.jsonl``."""
+        """Sync everything to the disk. Delete the steps of finished episodes, and the texts if all have a verdict."""
         with self._writing():
             self._samples.close()
             self._generated.close()
+            StepLog(self.files.steps, self.has_answer).close()  # a killed session has left them
             if self.waiting_keys or not self.files.generated.exists():
                 return
             if self.judged_keys:

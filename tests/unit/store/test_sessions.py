@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import closing
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
@@ -309,3 +310,12 @@ def test_the_times_of_deleted_episodes_do_not_count_for_new_ones(files: RunFiles
     files.steps.unlink()
     with RunStore.open(files.result, {}, reconcile=lambda _, stored, __: stored) as store:
         assert earlier_times(store.identity) == []
+
+
+def test_finishing_removes_the_steps_that_a_kill_has_left_of_finished_episodes(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store:
+        with closing(StepLog(files.steps, lambda key: False)) as log:
+            log.add(PROBLEM, 0, 0, FIRST)
+        judge(store, episode(0, Ending.FINISHED))
+        store.finish()
+    assert not files.steps.exists()
