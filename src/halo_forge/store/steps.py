@@ -35,6 +35,16 @@ def decode_step(raw: bytes) -> StepLine:
     return decode_as(StepLine, raw)
 
 
+def _fits(line: StepLine, earlier: list[StepLine]) -> bool:
+    """Whether a line starts an episode, or continues the `earlier` steps for the same version of the problem."""
+    if line.number == 0:
+        return True
+    # After a damaged line, later steps are unusable. It may have held the outputs of the last step.
+    if line.number > len(earlier) or line.problem_hash != earlier[-1].problem_hash:
+        return False
+    return line.number < len(earlier) or all(call.output is not None for call in earlier[-1].step.calls)
+
+
 class StepLog:
     """The file of steps of a locked run. Safe to use from several threads at once."""
 
@@ -46,18 +56,17 @@ class StepLog:
         self._lock = threading.Lock()
         self._is_closed = False
         disk.repair_tail(path, decode_step)
-        self._stored_steps: dict[tuple[SampleKey, str], list[Step]] = {}
+        self._stored: dict[SampleKey, list[StepLine]] = {}
         for line in intact_lines(path, decode_step):
             if not is_finished(key := (line.problem_id, line.index)):
-                steps = self._stored_steps.setdefault((key, line.problem_hash), [])
-                # After a damaged line, later steps are unusable. It may have held the outputs of the last step.
-                lacks_output = bool(steps) and any(call.output is None for call in steps[-1].calls)
-                if line.number < len(steps) or (line.number == len(steps) and not lacks_output):
-                    steps[line.number :] = [line.step]  # append it, or replace a known step and drop those after it
+                lines = self._stored.setdefault(key, [])
+                if _fits(line, lines):
+                    lines[line.number :] = [line]  # append it, or replace a known step and drop those after it
 
     def earlier(self, problem: Problem, index: int) -> tuple[Step, ...]:
-        """The steps that earlier sessions have stored for an episode."""
-        return tuple(self._stored_steps.get(((problem.id, index), problem.hash), ()))
+        """The steps that earlier sessions have stored for an episode; none if its problem has changed since."""
+        lines = self._stored.get((problem.id, index), ())
+        return tuple(line.step for line in lines if line.problem_hash == problem.hash)
 
     def add(self, problem: Problem, index: int, number: int, step: Step) -> None:
         """Store the step `number`, from 0, of an episode."""

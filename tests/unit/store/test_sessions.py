@@ -319,3 +319,12 @@ def test_finishing_removes_the_steps_that_a_kill_has_left_of_finished_episodes(f
         judge(store, episode(0, Ending.FINISHED))
         store.finish()
     assert not files.steps.exists()
+
+
+def test_an_episode_that_starts_again_for_a_changed_problem_replaces_the_earlier_one(files: RunFiles) -> None:
+    changed = replace(PROBLEM, prompt="Changed.")
+    with closing(StepLog(files.steps, lambda key: False)) as log:
+        for problem, number in [(PROBLEM, 0), (PROBLEM, 1), (changed, 0), (PROBLEM, 1)]:
+            log.add(problem, 0, number, FIRST)
+    log = StepLog(files.steps, lambda key: False)
+    assert (log.earlier(PROBLEM, 0), log.earlier(changed, 0)) == ((), (FIRST,))
