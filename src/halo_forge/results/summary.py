@@ -178,8 +178,12 @@ class Summary:
         self._totals = Totals()
         self._failures = FailureReasons()
         self._episodes = _EpisodeTally()
-        self._spans = phase_spans(earlier_times)
+        self._spans = phase_spans(())
         self._judging = JudgingTime()
+        for times in earlier_times:
+            self._spans.add(times)
+            if times.generated_at is not None:  # otherwise it is an earlier release's span of judging, with its pauses
+                self._judging.add(times)
 
     def add(self, problem: Problem, judged: JudgedSample) -> None:
         """Count a sample of `problem`."""

@@ -86,13 +86,6 @@ class PhaseSpans:
                 first, last = phase.get(session, (start, end))
                 phase[session] = (min(first, start), max(last, end))
 
-    def as_times(self) -> Iterator[Times]:
-        """One `Times` for each span, which `add` turns into the same spans again."""
-        for session, (start, end) in self.generation.items():
-            yield Times(generation_started_at=start, generated_at=end, generation_session=session)
-        for session, (start, end) in self.judging.items():
-            yield Times(judging_started_at=start, judged_at=end, judging_session=session)
-
     @property
     def generation_s(self) -> float | None:
         """Wall seconds, summed over sessions; ``None`` if no times are known or the clock was set back."""

@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import GeneratedSample, PhaseSpans, decode_generated, decode_lines, intact_lines
+from halo_forge.store.lines import GeneratedSample, Times, decode_generated, decode_lines, intact_lines
 from halo_forge.store.resume import peek
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey
@@ -32,21 +32,19 @@ def stored_samples(files: RunFiles, is_selected: SampleFilter) -> Iterator[Gener
         yield from (line for line in intact_lines(path, decode_generated) if is_selected(line.sample))
 
 
-def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> PhaseSpans:
-    """Remove the selected samples from each try of a locked run. Returns the times that the first tries took."""
-    keys: set[SampleKey] = set()
-    spans = PhaseSpans({}, {})
+def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> list[Times]:
+    """Remove the selected samples from each try of a locked run. Returns the known times of the first tries."""
+    times: dict[SampleKey, Times] = {}
     with closing(StepLog(files.steps, is_finished=lambda key: False)) as log:
         for stored in stored_samples(files, is_selected):
             sample = stored.sample
-            spans.add(stored.times)
-            if sample.episode is not None and sample.key not in keys:
+            if sample.episode is not None and sample.key not in times:
                 log.restore(sample.key, identity["problems"]["hashes"][sample.problem_id], sample.episode.steps)
-            keys.add(sample.key)
+            times.setdefault(sample.key, stored.times)
     for try_files in files.of_all_tries():
         _remove(try_files, {stored.sample.key for stored in stored_samples(try_files, is_selected)})
-    _remove(files, keys)
-    return spans
+    _remove(files, set(times))
+    return [known for known in times.values() if known != Times()]
 
 
 def remove_orphaned_tries(files: RunFiles) -> None:

@@ -148,8 +148,8 @@ class RunStore(Closeable):
                     rename_waiting(try_files, renamed or {})
                 identity = with_earlier_times(identity, map(Times.without_judging, earlier_times(identity)))
             if continues is not None:  # after a crash, these episodes just end again
-                spans = reopen(files, identity, continues)
-                identity = with_earlier_times(identity, [*earlier_times(identity), *spans.as_times()])
+                times = reopen(files, identity, continues)
+                identity = with_earlier_times(identity, [*earlier_times(identity), *times])
             if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
                 disk.atomic_write(files.run, [encode_document(identity)], locks=locks)
 

@@ -65,7 +65,7 @@ def test_a_higher_step_limit_continues_the_episodes_that_reached_the_old_one() -
     )
     assert events.of(Progress)[-1].endings == ((Ending.FINISHED, 2),)
     identity = read_json("r.run.json")
-    assert (identity["sampling"]["agent"]["max_steps"], len(identity["earlier_times"])) == (5, 2)
+    assert (identity["sampling"]["agent"]["max_steps"], len(identity["earlier_times"])) == (5, 1)
     assert read_json("r.json.old-1")["samples"]["passed"] == 0
     assert (second.timing.generation_time or 0) > 0
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import StoreError
+from halo_forge.results.summary import Summary
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope, Times, phase_spans
 from halo_forge.store.files import is_locked, lock, unlock
 from halo_forge.store.identity import earlier_times
@@ -136,8 +137,8 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
 
     with continued(2) as store:
         assert (list(store.judged_keys), list(store.waiting_keys)) == ([("p", 1)], [("p", 3)])
-        judging = Times(judging_started_at=102, judged_at=103.25, judging_session=0)
-        assert earlier_times(store.identity) == [replace(MADE, generation_session=0), judging]
+        judged = replace(TIMES, generation_session=0, judging_session=0)
+        assert earlier_times(store.identity) == [judged, replace(MADE, generation_session=0)]
     log = StepLog(files.steps, lambda key: False)
     assert [log.earlier(PROBLEM, index) for index in range(3)] == [(FIRST, SECOND), (), (FIRST, SECOND)]
     assert len(files.steps.read_bytes().splitlines()) == 4
@@ -147,7 +148,7 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
         judge(store, episode(0, Ending.STEP_LIMIT))
     assert not Path(f"{files.samples}.old-2").exists()
     with continued(4) as store:
-        assert (len(earlier_times(store.identity)), store.session) == (4, 2)
+        assert (len(earlier_times(store.identity)), store.session) == (3, 2)
 
 
 def test_a_run_that_is_continued_and_judged_again_keeps_its_old_result_with_its_samples(files: RunFiles) -> None:
@@ -263,9 +264,11 @@ def test_in_a_scope_the_first_covered_sample_of_a_program_is_no_repeat() -> None
     assert list(Scope({"p"}).of(continued)) == [judged(1, None), judged(0, 1)]
 
 
-def test_spans_survive_as_times() -> None:
-    spans = phase_spans([replace(TIMES, generation_session=0, judging_session=1)])
-    assert phase_spans(spans.as_times()) == spans
+def test_the_earlier_judging_of_a_continued_episode_counts_but_no_pause_does() -> None:
+    span = Times(judging_started_at=0, judged_at=50, judging_session=0)  # as earlier releases stored it
+    summary = Summary([], [span, replace(TIMES, generation_session=1, judging_session=1)])
+    timing = summary.result((1,), {}, 0).timing
+    assert (timing.verification_time, timing.verification_span) == (1.25, 51.25)
 
 
 def test_a_line_has_every_field_of_a_sample_and_a_verdict_and_no_default_of_an_episode() -> None:
