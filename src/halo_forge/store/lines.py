@@ -84,16 +84,19 @@ class PhaseSpans:
         ):
             if session is not None and start is not None and end is not None:
                 first, last = phase.get(session, (start, end))
-                phase[session] = (min(first, start), max(last, end))
+                if end < start:  # the clock was set back, so the span stays negative
+                    phase[session] = (start, end)
+                elif first <= last:
+                    phase[session] = (min(first, start), max(last, end))
 
     @property
     def generation_s(self) -> float | None:
-        """Wall seconds, summed over sessions; ``None`` if no times are known or the clock was set back."""
+        """Wall seconds, summed over sessions; ``None`` if no times are known, or a sample ended before it started."""
         return self._total(self.generation)
 
     @property
     def judging_s(self) -> float | None:
-        """Wall seconds of judging, summed over sessions; ``None`` if no times are known or the clock was set back."""
+        """Like `generation_s`, for judging."""
         return self._total(self.judging)
 
     @staticmethod

@@ -216,6 +216,8 @@ def test_phases_of_nothing_known() -> None:
     judged_only = phase_spans([Times(judging_started_at=1, judged_at=3, judging_session=0)])
     assert (judged_only.generation_s, judged_only.judging_s) == (None, 2)
     assert phase_spans([Times(5, 4, generation_session=0)]).generation_s is None, "the clock was set back"
+    around = [Times(start, end, generation_session=0) for start, end in [(3600, 3601), (3601, 2), (2, 3)]]
+    assert phase_spans(around).generation_s is None
 
 
 # --- identity ---
