@@ -35,7 +35,7 @@ _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".pending.jsonl",
 )
 _READ_ONLY_ERRNOS = (errno.EACCES, errno.EPERM, errno.EROFS)
-_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_REMEDIES = {errno.ENOSPC: "make room", errno.EDQUOT: "make room", errno.EFBIG: "allow larger files"}
 _FLOCK_STRUCT = struct.Struct("h30x")  # `struct flock`: the lock type, then zeros (the whole file, no pid)
 
 
@@ -102,8 +102,8 @@ def store_errors(path: Path, advice: str = "choose another --output") -> Iterato
     try:
         yield
     except OSError as error:
-        if error.errno in _DISK_FULL_ERRNOS:
-            advice = "make room and run the command again; if it had --fresh, leave that out to resume"
+        if remedy := _REMEDIES.get(error.errno or 0):
+            advice = f"{remedy} and run the command again; if it had --fresh and has stored new work, leave that out"
         raise StoreError(f"cannot write {path}: {error.strerror or error}; {advice}") from error
 
 

@@ -174,7 +174,7 @@ def test_a_full_disk(small_disk: Path) -> None:
         kept = len(store.judged_keys)
         assert str(caught.value) == (
             f"cannot write {small_disk / 'x.samples.jsonl'}: No space left on device; "
-            "make room and run the command again; if it had --fresh, leave that out to resume"
+            "make room and run the command again; if it had --fresh and has stored new work, leave that out"
         )
         content = (small_disk / "x.samples.jsonl").read_bytes()
         assert content.count(b"\n") == kept > 3
@@ -213,7 +213,7 @@ def test_a_file_that_may_not_grow(output: Path) -> None:
     out, err = run_python(code, output).communicate()
     assert not err
     assert out.startswith("3 cannot write ")
-    assert "File too large; make room" in out
+    assert "File too large; allow larger files" in out
     assert (output.parent / "x.generated.jsonl").read_bytes().count(b"\n") == 3
     assert (output.parent / "x.generated.jsonl").read_bytes().endswith(b"}\n")
 

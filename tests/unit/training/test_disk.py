@@ -121,7 +121,7 @@ def test_a_disk_without_room_for_the_adapters_copy_is_reported_and_the_weights_s
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
     try:
-        with pytest.raises(StoreError, match="cycle_1: File too large; make room"):
+        with pytest.raises(StoreError, match="cycle_1: File too large; allow larger files"):
             drop_merged_weights(paths)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
