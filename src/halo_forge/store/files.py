@@ -21,6 +21,7 @@ from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.types import Feedback
+from halo_forge.types.verdict import MAX_TRIES
 
 ADVICE_FOR_ANY_PATH = "make it writable, or choose another path"  # if --output may not be what chose the path
 _SCRATCH_LOCK = "halo-forge.lock"
@@ -78,8 +79,8 @@ class RunFiles:
 
     def of_all_tries(self) -> list[RunFiles]:
         """The files of every stored later try, for all kinds of feedback."""
-        names = (path.name.removesuffix(".run.json") for path in sorted(self.tries.glob("*.run.json")))
-        return [RunFiles.of(self.tries / f"{name}.json") for name in names]
+        possible = (self.of_try(feedback, number) for feedback in Feedback for number in range(2, MAX_TRIES + 1))
+        return [files for files in possible if files.run.exists()] if self.tries.is_dir() else []
 
     def all(self) -> tuple[Path, ...]:
         """The paths of all files of the first try, whether they exist or not."""

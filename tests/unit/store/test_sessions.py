@@ -196,6 +196,7 @@ def test_a_later_try_counts_only_after_a_failure(files: RunFiles) -> None:
         zip([(), (), (), turns[:1], turns], (one for _, one in tries), strict=True)
     )
 
+    (files.tries / "._full-2.run.json").write_bytes(b"\0")  # macOS adds it to a copy
     assert files.of_all_tries() == [files.of_try(Feedback.FULL, number) for number in (2, 3, 4)]
     RunStore.open(files.result, IDENTITY, rejudge=True, renamed={"p": "q"}).close()
     assert list(peek(files.of_try(Feedback.FULL, 4)).waiting) == [("q", index) for index in range(3)]
