@@ -255,3 +255,14 @@ def test_a_torn_part_that_cannot_be_cut_off_is_cut_off_later(output: Path, monke
         assert not (output.parent / "x.samples.jsonl").read_bytes().endswith(b"\n")
         judge(store, sample(2))
         assert [j.sample.index for j in read_samples_file(output.parent / "x.samples.jsonl")] == [0, 2]
+
+
+def test_nothing_is_set_aside_if_the_name_of_one_backup_is_too_long(tmp_path: Path) -> None:
+    output = tmp_path / f"{'n' * 235}.json"
+    with RunStore.open(output, IDENTITY) as store:
+        judge(store, sample(0))
+        store.write_problems([{"id": "p"}])
+    before = files_in(tmp_path)
+    with pytest.raises(StoreError, match="File name too long"):
+        RunStore.open(output, IDENTITY, fresh=True)
+    assert files_in(tmp_path) == before
