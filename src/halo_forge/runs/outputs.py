@@ -241,11 +241,14 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
 
     With ``-`` the JSON goes to standard output, and the files to the default path.
     """
+    name = re.sub(r"\.run$", "-run", name)  # NAME.run.json is the name of a run's record
     if user_path is None or user_path == "-":
         return Path("results", f"{name}.json")
     if user_path == "":  # as from a shell variable that is not set
         raise StoreError("an empty --output does not name a file; try --output results/x.json")
     path = Path(user_path)
+    if not os.path.exists(path.parent) and os.path.isdir(real_parent := os.path.realpath(path.parent)):  # "new/.."
+        path = Path(real_parent, path.name)
     if str(user_path).endswith("/") or not path.name:  # "." has no name
         return path / f"{name}.json"
 

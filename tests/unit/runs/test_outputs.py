@@ -173,3 +173,11 @@ def test_a_path_through_a_folder_that_is_still_to_be_made_replaces_no_file() -> 
 
 def test_a_name_that_is_too_long_for_the_results_of_each_sample_is_refused_before_judging() -> None:
     assert "File name too long" in refusal(declared, samples_file=f"{'s' * 245}.jsonl", results_jsonl=True)
+
+
+def test_a_default_name_is_never_that_of_a_record() -> None:
+    assert outputs.result_file("out/", "m-dry.run") == Path("out/m-dry-run.json")
+
+
+def test_a_stored_run_is_found_through_a_folder_that_does_not_exist() -> None:
+    assert outputs.result_file("new/../r.json", "name") == Path("r.json").resolve()
