@@ -149,8 +149,10 @@ def scratch_folder(parent: Path, prefix: str) -> Iterator[Path]:
                     unlock(lock(lock_file))
                     shutil.rmtree(lock_file.parent)
 
-            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=prefix, dir=parent)))
-            stack.callback(unlock, lock(folder / _SCRATCH_LOCK))
+            # Once it is unlocked, another process may be deleting it at the same time as we do.
+            temporary = tempfile.TemporaryDirectory(prefix=prefix, dir=parent, ignore_cleanup_errors=True)
+            folder = Path(stack.enter_context(temporary))
+            atomic_write(folder / _SCRATCH_LOCK, [], locks=stack)
         yield folder
 
 

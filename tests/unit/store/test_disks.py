@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -16,7 +17,7 @@ from halo_forge.store import (
     RunStore,
     read_samples_file,
 )
-from halo_forge.store.files import atomic_write, back_up, backup_path, store_errors
+from halo_forge.store.files import atomic_write, back_up, backup_path, is_locked, scratch_folder, store_errors
 from support.storing import IDENTITY, MADE, files_in, judge, output, run_python, sample
 
 __all__ = ["output"]  # fixtures
@@ -266,3 +267,15 @@ def test_nothing_is_set_aside_if_the_name_of_one_backup_is_too_long(tmp_path: Pa
     with pytest.raises(StoreError, match="File name too long"):
         RunStore.open(output, IDENTITY, fresh=True)
     assert files_in(tmp_path) == before
+
+
+def test_a_new_scratch_folder_never_looks_abandoned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def look_and_lock(fd: int, operation: int) -> None:
+        if operation != fcntl.LOCK_UN:
+            assert not list(tmp_path.glob("tmp-*/*.lock"))
+        flock(fd, operation)
+
+    flock = fcntl.flock
+    monkeypatch.setattr(fcntl, "flock", look_and_lock)
+    with scratch_folder(tmp_path, "tmp-") as folder:
+        assert [is_locked(path) for path in folder.iterdir()] == [True]
