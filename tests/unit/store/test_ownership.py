@@ -11,6 +11,7 @@ from halo_forge.errors import StoreError
 from halo_forge.store import RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.ownership import Output, declare, document_with, lines_with, set_aside_from
+from halo_forge.training.exporting.model import _whole_folder
 
 
 @pytest.fixture(autouse=True)
@@ -119,3 +120,10 @@ def test_no_name_of_a_redirected_stream_is_an_output(tmp_path: Path) -> None:
 
     (ordinary_link := tmp_path / "c").symlink_to("redirected")
     declare(reads=(), writes=[Output(ordinary_link, lines_with("text"))])
+
+
+def test_an_export_that_was_killed_while_it_wrote_its_record_keeps_its_folder() -> None:
+    Path("out").mkdir()
+    for name in ("run.lock", ".0123-4567.tmp"):
+        Path("out", name).touch()
+    assert _whole_folder(Path("out")).obstacle() is None

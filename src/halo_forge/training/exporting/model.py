@@ -215,8 +215,10 @@ def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
 
 
 def _whole_folder(folder: Path) -> Output:
-    only_lock = [done_marker.LOCK_FILE]
-    return Output(folder, lambda _: (folder / _RECORD).exists() or os.listdir(folder) == only_lock, is_folder=True)
+    def has_only_lock() -> bool:  # a kill may have left the temporary file of the record too
+        return [path.name for path in folder.iterdir() if not path.match(".*.tmp")] == [done_marker.LOCK_FILE]
+
+    return Output(folder, lambda _: (folder / _RECORD).exists() or has_only_lock(), is_folder=True)
 
 
 def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
