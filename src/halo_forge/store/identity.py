@@ -40,7 +40,7 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
         return reconcile(files, stored, requested)
     if paths := files_with_work(files):
         raise StoreError(
-            f"{paths[0]} is a file of an unknown run ({files.run.name} is missing); "
+            f"{paths[0]} is a file of an unknown run ({files.run.name} is missing or empty); "
             "keep it aside with --fresh, or choose another --output"
         )
     return None
@@ -121,7 +121,7 @@ def read_identity(files: RunFiles) -> JSONObject | None:
 
 def _show(value: Any) -> str:
     text = "absent" if value is _ABSENT else json.dumps(value, ensure_ascii=False)
-    return text if text.isprintable() else json.dumps(value)
+    return "".join(char if char.isprintable() else json.dumps(char)[1:-1] for char in text)
 
 
 def _json_equal(a: Any, b: Any) -> bool:

@@ -253,6 +253,7 @@ def test_a_setting_with_settings_of_its_own_is_not_called_absent(empty: object) 
         ("", "\n", f'…{"x" * 40}" there, …{"x" * 40}\\n" now'),
         ("код", "代码", f'…{"x" * 40}код" there, …{"x" * 40}代码" now'),
         ("\xa0", "\udcff", f'…{"x" * 38}\\u00a0" there, …{"x" * 38}\\udcff" now'),
+        ("ö ", "ö\xa0", f'…{"x" * 39}ö " there, …{"x" * 39}ö\\u00a0" now'),
         ("a" * 99, "b" * 99, f"…{'x' * 40}{'a' * 40}… there, …{'x' * 40}{'b' * 40}… now"),
     ],
 )
@@ -299,7 +300,7 @@ def test_files_without_an_identity_are_of_another_run(output: Path, name: str, l
     if lock_left:
         (output.parent / "x.run.json").touch()
     before = files_in(output.parent)
-    with pytest.raises(StoreError, match=r"of an unknown run .*--fresh.*--output"):
+    with pytest.raises(StoreError, match=r"of an unknown run .*missing or empty.*--fresh.*--output"):
         RunStore.open(output, IDENTITY)
     assert files_in(output.parent) == before
 
