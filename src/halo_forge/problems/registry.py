@@ -117,6 +117,11 @@ def is_known_set(name: str) -> bool:
     return re.split("[@:]", name)[0] in families and not os.path.exists(name)
 
 
+def is_built_in(name: object) -> bool:
+    """Whether `name` means a built-in set or a benchmark, even if a file has the same name."""
+    return name in (*BUILT_IN, *OTHER_NAMES, *BENCHMARKS)
+
+
 def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file; see `halo_forge.problems.load_problems`."""
     if name_or_path in BUILT_IN:

@@ -25,6 +25,7 @@ from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
+from halo_forge.problems.registry import is_built_in
 from halo_forge.runs.fields import (
     SCRIPTED,
     PathName,
@@ -389,7 +390,8 @@ class RunSpec(RunSettings, frozen=True):
     def inputs(self) -> list[str]:
         """The files that the run may read."""
         agent_files = (self.agent_config, self.agent_program)
-        named = (self.prompts, self.only, self.few_shot, *agent_files, self.model, self.samples_file)
+        sets = (name for name in (self.prompts, self.few_shot) if not is_built_in(name))
+        named = (*sets, self.only, *agent_files, self.model, self.samples_file)
         server_lists = [expanduser(name[1:]) for name in map(str, (self.model, self.cluster)) if name.startswith("@")]
         return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)] + server_lists
 

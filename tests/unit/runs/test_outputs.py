@@ -181,3 +181,7 @@ def test_a_default_name_is_never_that_of_a_record() -> None:
 
 def test_a_stored_run_is_found_through_a_folder_that_does_not_exist() -> None:
     assert outputs.result_file("new/../r.json", "name") == Path("r.json").resolve()
+
+
+def test_the_name_of_a_built_in_set_is_no_input_file() -> None:
+    assert RunSpec(model="scripted:m.jsonl", prompts="demo", only="ids").inputs == ["ids", "m.jsonl"]

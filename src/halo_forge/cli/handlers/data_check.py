@@ -15,6 +15,7 @@ from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.registry import is_built_in
 from halo_forge.problems.shown_tests import shown_tests_warning
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
@@ -78,7 +79,7 @@ def load_chosen(options: CheckOptions | PrepareOptions) -> ProblemSet:
 
 
 def _audit_files(options: CheckOptions, problems: ProblemSet) -> AuditFiles | None:
-    reads = [options.problem_set, options.only]
+    reads = [None if is_built_in(options.problem_set) else options.problem_set, options.only]
     name = f"{safe_name(problems.name)}.keep.txt"
     if options.output is not None:
         return AuditFiles.at(file_or_in_folder(options.output, name), reads)
