@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.store.files import backup_path, is_regular_file, store_errors
+from halo_forge.store.files import backup_path, is_regular_file, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject
 
@@ -54,14 +54,19 @@ class Output:
         if not os.path.lexists(self.path):  # but "new/../x" is x as soon as the command has made the folder "new"
             real_path = _real(self.path)
             return replace(self, path=real_path).obstacle() if os.path.exists(real_path) else None
-        if not self._has_right_type():
-            if self.is_folder:
-                return "is not a folder"
-            return "is a directory" if self.path.is_dir() else "is not a regular file"
+        try:
+            if not self._has_right_type():
+                if self.is_folder:
+                    return "is not a folder"
+                return "is a directory" if self.path.is_dir() else "is not a regular file"
 
-        with store_errors(self.path):
             is_empty = not os.listdir(self.path) if self.is_folder else self.path.stat().st_size == 0
-        return None if is_empty or self.is_ours() else "exists, and is not recognised as an earlier output of this kind"
+            if is_empty or self.is_ours():
+                return None
+            os.close(os.open(self.path, os.O_RDONLY))  # if this fails, it may well be ours
+        except OSError as error:
+            return f"cannot be read: {error.strerror}"
+        return "exists, and is not recognised as an earlier output of this kind"
 
     def _has_right_type(self) -> bool:
         return self.path.is_dir() if self.is_folder else is_regular_file(self.path)
@@ -88,7 +93,7 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
             if not outer.is_folder:
                 raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; {advice}")
         if (obstacle := output.obstacle()) is not None:
-            is_movable = is_regular_file(output.path) or output.path.is_dir()  # and not a device, such as /dev/null
+            is_movable = os.path.exists(output.path) and not is_special_file(output.path)  # such as /dev/null
             raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}{advice}")
 
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -127,3 +129,13 @@ def test_an_export_that_was_killed_while_it_wrote_its_record_keeps_its_folder() 
     for name in ("run.lock", ".0123-4567.tmp"):
         Path("out", name).touch()
     assert _whole_folder(Path("out")).obstacle() is None
+
+
+def test_an_output_that_cannot_be_read_is_refused_with_the_reason(monkeypatch: pytest.MonkeyPatch) -> None:
+    os.symlink("n" * 300, "link")
+    with pytest.raises(StoreError, match=r"^link cannot be read: File name too long; choose another"):
+        declare(reads=[], writes=[ours("link")])
+
+    Path("x").write_text("private")
+    monkeypatch.setattr(os, "open", Mock(side_effect=PermissionError(errno.EACCES, "Permission denied")))
+    assert Output(Path("x"), document_with("a")).obstacle() == "cannot be read: Permission denied"
