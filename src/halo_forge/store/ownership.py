@@ -9,6 +9,7 @@ Limits: a file that another program creates while the command runs is not notice
 
 from __future__ import annotations
 
+import errno
 import itertools
 import os
 import re
@@ -160,11 +161,26 @@ def check_movable(folder: Path, outputs: Iterable[Output]) -> list[Path]:
     """The paths that `set_aside_from` would move. Raises `StoreError` if it would refuse. Nothing is written."""
     paths = [output.path for output in outputs if output.path.parent == folder and output.path.exists()]
     folder = _real(folder)
-    if paths and os.path.ismount(folder):  # its backup would be on another file system
+    if paths and _is_mount_point(folder):  # its backup would be on another file system
         raise StoreError(f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as --output")
     if paths and Path.cwd().is_relative_to(folder):
         raise StoreError(f"{folder} cannot be kept aside from within; go up, and give --output from there")
+    if paths and not os.access(folder.parent, os.W_OK):
+        raise StoreError(
+            f"{folder} cannot be kept aside in {folder.parent}; make that writable, or choose another --output"
+        )
     return paths
+
+
+def _is_mount_point(folder: Path) -> bool:
+    """`os.path.ismount` misses a bind mount. A rename reports it even before it notices that its file is missing."""
+    missing = os.urandom(8).hex()
+    try:
+        os.rename(folder / missing, folder.parent / missing)
+    except OSError as error:
+        if error.errno == errno.EXDEV:
+            return True
+    return os.path.ismount(folder)
 
 
 def set_aside_from(folder: Path, outputs: Iterable[Output]) -> None:
@@ -175,6 +191,6 @@ def set_aside_from(folder: Path, outputs: Iterable[Output]) -> None:
     if paths := check_movable(folder, outputs):
         backup = free_backup_path(_real(folder))
         with store_errors(backup):
-            backup.mkdir()
+            backup.mkdir(mode=folder.stat().st_mode | 0o700)  # a private folder gets a private backup
             for path in reversed(paths):
                 path.rename(backup / path.name)

@@ -12,7 +12,7 @@ import pytest
 from halo_forge.errors import StoreError
 from halo_forge.store import RunStore
 from halo_forge.store.files import atomic_write
-from halo_forge.store.ownership import Output, declare, document_with, lines_with, set_aside_from
+from halo_forge.store.ownership import Output, check_movable, declare, document_with, lines_with, set_aside_from
 from halo_forge.training.exporting.model import _whole_folder
 
 
@@ -139,3 +139,26 @@ def test_an_output_that_cannot_be_read_is_refused_with_the_reason(monkeypatch: p
     Path("x").write_text("private")
     monkeypatch.setattr(os, "open", Mock(side_effect=PermissionError(errno.EACCES, "Permission denied")))
     assert Output(Path("x"), document_with("a")).obstacle() == "cannot be read: Permission denied"
+
+
+@pytest.mark.parametrize(
+    ("name", "stand_in", "says"),
+    [
+        ("rename", Mock(side_effect=OSError(errno.EXDEV, "")), "out is a mount point"),  # as with a bind mount
+        ("access", Mock(return_value=False), "make that writable"),
+    ],
+)
+def test_a_folder_without_a_place_for_its_backup_is_refused_early(
+    name: str, stand_in: Mock, says: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Path("out/x").mkdir(parents=True)
+    monkeypatch.setattr(os, name, stand_in)
+    with pytest.raises(StoreError, match=says):
+        check_movable(Path("out"), [ours("out/x")])
+
+
+def test_the_backup_of_a_private_folder_is_private() -> None:
+    Path("out").mkdir(mode=0o700)
+    Path("out/x").touch()
+    set_aside_from(Path("out"), [ours("out/x")])
+    assert Path("out.old-1").stat().st_mode & 0o777 == 0o700
