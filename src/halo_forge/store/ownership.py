@@ -122,8 +122,8 @@ def lines_with(first_key: str, *other_keys: str) -> Evidence:
         for number, raw in enumerate(itertools.islice(read_lines(path), _MAX_DAMAGED_LINES)):
             with suppress(ValueError):
                 return decode_line(raw).keys() >= {first_key, *other_keys}
-            if number == 0 and not raw.endswith(b"\n"):  # the only line was cut off
-                return start.startswith(raw.rstrip(b"\0")[: len(start)])
+            if not raw.endswith(b"\n"):  # the last line was cut off; the only one may lack a part of its key too
+                return raw.startswith(start) or (number == 0 and start.startswith(raw.rstrip(b"\0")))
         return False
 
     return has_such_lines
