@@ -57,7 +57,11 @@ def remove_orphaned_tries(files: RunFiles) -> None:
 
 
 def _remove(files: RunFiles, keys: set[SampleKey]) -> None:
+    """Remove these samples, and damaged lines: a result reads a later try even if this session never opens it."""
+
+    def is_kept(line: GeneratedSample | None) -> bool:
+        return line is not None and line.sample.key not in keys
+
     for path in (files.generated, files.samples):
-        if keys and path.exists():
-            lines = decode_lines(path, decode_generated)
-            disk.atomic_write(path, (raw for raw, line in lines if line is None or line.sample.key not in keys))
+        if not all(is_kept(line) for _, line in decode_lines(path, decode_generated)):
+            disk.atomic_write(path, (raw for raw, line in decode_lines(path, decode_generated) if is_kept(line)))

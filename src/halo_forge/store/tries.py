@@ -43,5 +43,5 @@ def with_histories(tries: Iterable[tuple[int, JudgedSample]]) -> Iterator[tuple[
 
 
 def _read_selected(files: RunFiles, keys: SampleKeys) -> Iterator[JudgedSample]:
-    if keys and files.samples.exists():  # a run repairs only the tries that it needs
+    if keys and files.samples.exists():
         yield from (stored for stored in read_samples_file(files.samples) if stored.sample.key in keys)

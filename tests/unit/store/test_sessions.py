@@ -332,3 +332,12 @@ def test_an_episode_that_starts_again_for_a_changed_problem_replaces_the_earlier
             log.add(problem, 0, number, FIRST)
     log = StepLog(files.steps, lambda key: False)
     assert (log.earlier(PROBLEM, 0), log.earlier(changed, 0)) == ((), (FIRST,))
+
+
+def test_opening_a_run_drops_the_damaged_lines_of_its_later_tries(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store, store.open_try(Feedback.FULL, 2) as later:
+        for one in (store, later):
+            judge(one, sample(0), Outcome.WRONG_ANSWER)
+    later.files.samples.write_bytes(b"\0\n" + later.files.samples.read_bytes())
+    with RunStore.open(files.result, IDENTITY) as store:
+        assert [number for number, _ in read_tries(files, Feedback.FULL, 2, store.read_judged())] == [1, 2]
