@@ -319,17 +319,19 @@ def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ())
         while any(os.path.lexists(backup_path(path, number)) for path in (*files.all(), files.tries)):
             number += 1
 
-        moved = list(filter(Path.exists, paths))
-        for path in moved:
-            backup_path(path, number).exists()  # raises before anything is moved if the name is too long
+        paths = list(paths)
+        backups = {path: backup_path(path, number) for path in paths if path.is_dir() or has_content(path)}
+        for backup in backups.values():
+            with suppress(FileNotFoundError):
+                backup.lstat()  # raises before anything is moved if the name is too long
 
         for path in filter(has_content, (files.run, *copied)):  # first, so that nothing is moved if the disk is full
             with path.open("rb") as lines:
                 atomic_write(backup_path(path, number), lines, copy_of=path)
-        for path in moved:
-            if path.is_dir() or has_content(path):
-                path.rename(backup_path(path, number))
-            else:
+        for path in paths:
+            if path in backups:
+                path.rename(backups[path])
+            elif path.exists():
                 path.unlink()
 
 
