@@ -25,7 +25,6 @@ from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
-from halo_forge.problems.registry import is_built_in
 from halo_forge.runs.fields import (
     SCRIPTED,
     PathName,
@@ -389,6 +388,8 @@ class RunSpec(RunSettings, frozen=True):
     @property
     def inputs(self) -> list[str]:
         """The files that the run may read."""
+        from halo_forge.problems.registry import is_built_in  # slow to import
+
         agent_files = (self.agent_config, self.agent_program)
         sets = (name for name in (self.prompts, self.few_shot) if not is_built_in(name))
         named = (*sets, self.only, *agent_files, self.model, self.samples_file)
