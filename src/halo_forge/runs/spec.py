@@ -390,10 +390,17 @@ class RunSpec(RunSettings, frozen=True):
     @property
     def inputs(self) -> list[str]:
         """The files that the run may read."""
+        from halo_forge.problems.registry import is_built_in  # slow to import
+
         agent_files = (self.agent_config, self.agent_program)
-        named = (self.prompts, self.only, self.few_shot, *agent_files, self.model, self.samples_file)
+        sets = (name for name in (self.prompts, self.few_shot) if not is_built_in(name))
+        named = (*sets, self.only, *agent_files, self.model, self.samples_file)
         server_lists = [expanduser(name[1:]) for name in map(str, (self.model, self.cluster)) if name.startswith("@")]
         return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)] + server_lists
+
+
+class StageSpec(RunSpec, frozen=True):
+    """One stage of a decision. Its ``--retry-refused`` also reopens the samples that only later stages request."""
 
 
 class TrainingRunSpec(RunSpec, frozen=True):

@@ -21,6 +21,7 @@ from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.types import Feedback
+from halo_forge.types.verdict import MAX_TRIES
 
 ADVICE_FOR_ANY_PATH = "make it writable, or choose another path"  # if --output may not be what chose the path
 _SCRATCH_LOCK = "halo-forge.lock"
@@ -35,7 +36,7 @@ _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".pending.jsonl",
 )
 _READ_ONLY_ERRNOS = (errno.EACCES, errno.EPERM, errno.EROFS)
-_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_REMEDIES = {errno.ENOSPC: "make room", errno.EDQUOT: "make room", errno.EFBIG: "allow larger files"}
 _FLOCK_STRUCT = struct.Struct("h30x")  # `struct flock`: the lock type, then zeros (the whole file, no pid)
 
 
@@ -78,8 +79,8 @@ class RunFiles:
 
     def of_all_tries(self) -> list[RunFiles]:
         """The files of every stored later try, for all kinds of feedback."""
-        names = (path.name.removesuffix(".run.json") for path in sorted(self.tries.glob("*.run.json")))
-        return [RunFiles.of(self.tries / f"{name}.json") for name in names]
+        possible = (self.of_try(feedback, number) for feedback in Feedback for number in range(2, MAX_TRIES + 1))
+        return [files for files in possible if files.run.exists()] if self.tries.is_dir() else []
 
     def all(self) -> tuple[Path, ...]:
         """The paths of all files of the first try, whether they exist or not."""
@@ -102,8 +103,8 @@ def store_errors(path: Path, advice: str = "choose another --output") -> Iterato
     try:
         yield
     except OSError as error:
-        if error.errno in _DISK_FULL_ERRNOS:
-            advice = "make room and run the command again; if it had --fresh, leave that out to resume"
+        if remedy := _REMEDIES.get(error.errno or 0):
+            advice = f"{remedy} and run the command again; if it had --fresh and has stored new work, leave that out"
         raise StoreError(f"cannot write {path}: {error.strerror or error}; {advice}") from error
 
 
@@ -148,8 +149,10 @@ def scratch_folder(parent: Path, prefix: str) -> Iterator[Path]:
                     unlock(lock(lock_file))
                     shutil.rmtree(lock_file.parent)
 
-            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=prefix, dir=parent)))
-            stack.callback(unlock, lock(folder / _SCRATCH_LOCK))
+            # Once it is unlocked, another process may be deleting it at the same time as we do.
+            temporary = tempfile.TemporaryDirectory(prefix=prefix, dir=parent, ignore_cleanup_errors=True)
+            folder = Path(stack.enter_context(temporary))
+            atomic_write(folder / _SCRATCH_LOCK, [], locks=stack)
         yield folder
 
 
@@ -316,12 +319,18 @@ def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ())
         while any(os.path.lexists(backup_path(path, number)) for path in (*files.all(), files.tries)):
             number += 1
 
+        paths = list(paths)
+        backups = {path: backup_path(path, number) for path in paths if path.is_dir() or has_content(path)}
+        for backup in backups.values():
+            with suppress(FileNotFoundError):
+                backup.lstat()  # raises before anything is moved if the name is too long
+
         for path in filter(has_content, (files.run, *copied)):  # first, so that nothing is moved if the disk is full
             with path.open("rb") as lines:
                 atomic_write(backup_path(path, number), lines, copy_of=path)
         for path in paths:
-            if path.is_dir() or has_content(path):
-                path.rename(backup_path(path, number))
+            if path in backups:
+                path.rename(backups[path])
             elif path.exists():
                 path.unlink()
 

@@ -9,6 +9,7 @@ Limits: a file that another program creates while the command runs is not notice
 
 from __future__ import annotations
 
+import errno
 import itertools
 import os
 import re
@@ -18,7 +19,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.store.files import backup_path, is_regular_file, store_errors
+from halo_forge.store.files import backup_path, is_regular_file, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject
 
@@ -54,14 +55,19 @@ class Output:
         if not os.path.lexists(self.path):  # but "new/../x" is x as soon as the command has made the folder "new"
             real_path = _real(self.path)
             return replace(self, path=real_path).obstacle() if os.path.exists(real_path) else None
-        if not self._has_right_type():
-            if self.is_folder:
-                return "is not a folder"
-            return "is a directory" if self.path.is_dir() else "is not a regular file"
+        try:
+            if not self._has_right_type():
+                if self.is_folder:
+                    return "is not a folder"
+                return "is a directory" if self.path.is_dir() else "is not a regular file"
 
-        with store_errors(self.path):
             is_empty = not os.listdir(self.path) if self.is_folder else self.path.stat().st_size == 0
-        return None if is_empty or self.is_ours() else "exists, and is not recognised as an earlier output of this kind"
+            if is_empty or self.is_ours():
+                return None
+            os.close(os.open(self.path, os.O_RDONLY))  # if this fails, it may well be ours
+        except OSError as error:
+            return f"cannot be read: {error.strerror}"
+        return "exists, and is not recognised as an earlier output of this kind"
 
     def _has_right_type(self) -> bool:
         return self.path.is_dir() if self.is_folder else is_regular_file(self.path)
@@ -88,7 +94,7 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
             if not outer.is_folder:
                 raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; {advice}")
         if (obstacle := output.obstacle()) is not None:
-            is_movable = is_regular_file(output.path) or output.path.is_dir()  # and not a device, such as /dev/null
+            is_movable = os.path.exists(output.path) and not is_special_file(output.path)  # such as /dev/null
             raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}{advice}")
 
 
@@ -116,8 +122,8 @@ def lines_with(first_key: str, *other_keys: str) -> Evidence:
         for number, raw in enumerate(itertools.islice(read_lines(path), _MAX_DAMAGED_LINES)):
             with suppress(ValueError):
                 return decode_line(raw).keys() >= {first_key, *other_keys}
-            if number == 0 and not raw.endswith(b"\n"):  # the only line was cut off
-                return start.startswith(raw.rstrip(b"\0")[: len(start)])
+            if not raw.endswith(b"\n"):  # the last line was cut off; the only one may lack a part of its key too
+                return raw.startswith(start) or (number == 0 and start.startswith(raw.rstrip(b"\0")))
         return False
 
     return has_such_lines
@@ -155,11 +161,26 @@ def check_movable(folder: Path, outputs: Iterable[Output]) -> list[Path]:
     """The paths that `set_aside_from` would move. Raises `StoreError` if it would refuse. Nothing is written."""
     paths = [output.path for output in outputs if output.path.parent == folder and output.path.exists()]
     folder = _real(folder)
-    if paths and os.path.ismount(folder):  # its backup would be on another file system
+    if paths and _is_mount_point(folder):  # its backup would be on another file system
         raise StoreError(f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as --output")
     if paths and Path.cwd().is_relative_to(folder):
         raise StoreError(f"{folder} cannot be kept aside from within; go up, and give --output from there")
+    if paths and not os.access(folder.parent, os.W_OK):
+        raise StoreError(
+            f"{folder} cannot be kept aside in {folder.parent}; make that writable, or choose another --output"
+        )
     return paths
+
+
+def _is_mount_point(folder: Path) -> bool:
+    """`os.path.ismount` misses a bind mount. A rename reports it even before it notices that its file is missing."""
+    missing = os.urandom(8).hex()
+    try:
+        os.rename(folder / missing, folder.parent / missing)
+    except OSError as error:
+        if error.errno == errno.EXDEV:
+            return True
+    return os.path.ismount(folder)
 
 
 def set_aside_from(folder: Path, outputs: Iterable[Output]) -> None:
@@ -170,6 +191,6 @@ def set_aside_from(folder: Path, outputs: Iterable[Output]) -> None:
     if paths := check_movable(folder, outputs):
         backup = free_backup_path(_real(folder))
         with store_errors(backup):
-            backup.mkdir()
+            backup.mkdir(mode=folder.stat().st_mode | 0o700)  # a private folder gets a private backup
             for path in reversed(paths):
                 path.rename(backup / path.name)

@@ -37,7 +37,8 @@ from halo_forge.store.lines import (
 )
 from halo_forge.store.pending import PendingResult
 from halo_forge.store.reopening import SampleFilter, is_refused, remove_orphaned_tries, reopen, stored_samples
-from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
+from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, rename_waiting, requeue_judged, resume
+from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
 
@@ -99,6 +100,7 @@ class RunStore(Closeable):
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
         retry_refused: bool = False,
+        scope: Scope | None = None,
         continues: SampleFilter | None = None,
     ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
@@ -113,6 +115,7 @@ class RunStore(Closeable):
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             retry_refused: generate the samples again that a server refused. The time that they took is not kept.
+            scope: limits `retry_refused` to these samples.
             continues: selects the episodes to continue under the new identity (a higher step limit). The old result and
                 its samples are kept in a backup.
 
@@ -149,13 +152,13 @@ class RunStore(Closeable):
                     rename_waiting(try_files, renamed or {})
                 identity = with_earlier_times(identity, map(Times.without_judging, earlier_times(identity)))
             if continues is not None:  # after a crash, these episodes just end again
-                spans = reopen(files, identity, continues)
-                identity = with_earlier_times(identity, [*earlier_times(identity), *spans.as_times()])
+                times = reopen(files, identity, continues)
+                identity = with_earlier_times(identity, [*earlier_times(identity), *times])
             if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
                 disk.atomic_write(files.run, [encode_document(identity)], locks=locks)
 
             if retry_refused:
-                reopen(files, identity, is_refused)
+                reopen(files, identity, lambda sample: is_refused(sample) and (scope is None or scope.has(sample.key)))
             remove_orphaned_tries(files)
             return cls(files, locks, identity, resume(files, on_verdict or (lambda *_: None)))
 
@@ -308,10 +311,11 @@ class RunStore(Closeable):
             disk.remove(self.files.pending)
 
     def finish(self) -> None:
-        """Sync everything to the disk. If no sample waits for a verdict, delete ``x.generated.jsonl``."""
+        """Sync everything to the disk. Delete the steps of finished episodes, and the texts if all have a verdict."""
         with self._writing():
             self._samples.close()
             self._generated.close()
+            StepLog(self.files.steps, self.has_answer).close()  # a killed session has left them
             if self.waiting_keys or not self.files.generated.exists():
                 return
             if self.judged_keys:

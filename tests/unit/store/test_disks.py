@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -16,7 +17,7 @@ from halo_forge.store import (
     RunStore,
     read_samples_file,
 )
-from halo_forge.store.files import atomic_write, back_up, backup_path, store_errors
+from halo_forge.store.files import atomic_write, back_up, backup_path, is_locked, scratch_folder, store_errors
 from support.storing import IDENTITY, MADE, files_in, judge, output, run_python, sample
 
 __all__ = ["output"]  # fixtures
@@ -174,7 +175,7 @@ def test_a_full_disk(small_disk: Path) -> None:
         kept = len(store.judged_keys)
         assert str(caught.value) == (
             f"cannot write {small_disk / 'x.samples.jsonl'}: No space left on device; "
-            "make room and run the command again; if it had --fresh, leave that out to resume"
+            "make room and run the command again; if it had --fresh and has stored new work, leave that out"
         )
         content = (small_disk / "x.samples.jsonl").read_bytes()
         assert content.count(b"\n") == kept > 3
@@ -213,7 +214,7 @@ def test_a_file_that_may_not_grow(output: Path) -> None:
     out, err = run_python(code, output).communicate()
     assert not err
     assert out.startswith("3 cannot write ")
-    assert "File too large; make room" in out
+    assert "File too large; allow larger files" in out
     assert (output.parent / "x.generated.jsonl").read_bytes().count(b"\n") == 3
     assert (output.parent / "x.generated.jsonl").read_bytes().endswith(b"}\n")
 
@@ -255,3 +256,26 @@ def test_a_torn_part_that_cannot_be_cut_off_is_cut_off_later(output: Path, monke
         assert not (output.parent / "x.samples.jsonl").read_bytes().endswith(b"\n")
         judge(store, sample(2))
         assert [j.sample.index for j in read_samples_file(output.parent / "x.samples.jsonl")] == [0, 2]
+
+
+def test_nothing_is_set_aside_if_the_name_of_one_backup_is_too_long(tmp_path: Path) -> None:
+    output = tmp_path / f"{'n' * 235}.json"
+    with RunStore.open(output, IDENTITY) as store:
+        judge(store, sample(0))
+        store.write_problems([{"id": "p"}])
+    before = files_in(tmp_path)
+    with pytest.raises(StoreError, match="File name too long"):
+        RunStore.open(output, IDENTITY, fresh=True)
+    assert files_in(tmp_path) == before
+
+
+def test_a_new_scratch_folder_never_looks_abandoned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def look_and_lock(fd: int, operation: int) -> None:
+        if operation != fcntl.LOCK_UN:
+            assert not list(tmp_path.glob("tmp-*/*.lock"))
+        flock(fd, operation)
+
+    flock = fcntl.flock
+    monkeypatch.setattr(fcntl, "flock", look_and_lock)
+    with scratch_folder(tmp_path, "tmp-") as folder:
+        assert [is_locked(path) for path in folder.iterdir()] == [True]

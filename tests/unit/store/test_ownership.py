@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from halo_forge.errors import StoreError
 from halo_forge.store import RunStore
 from halo_forge.store.files import atomic_write
-from halo_forge.store.ownership import Output, declare, document_with, lines_with, set_aside_from
+from halo_forge.store.ownership import Output, check_movable, declare, document_with, lines_with, set_aside_from
+from halo_forge.training.exporting.model import _whole_folder
 
 
 @pytest.fixture(autouse=True)
@@ -28,6 +31,8 @@ def ours(name: str, *, is_folder: bool = False) -> Output:
         (b'{"a": 1, "b": 2}\n{"a', True),
         (b'\0\0\n{"a": 1, "b": 2}\n', True),
         (b'{"a": 1, "', True),
+        (b'\0\0: 2}\n{"a": 1, "', True),
+        (b"notes\n{", False),
         (b'{"a": 1}', False),
         (b'{"a": 1}\n{"a": 1, "b": 2}\n', False),
         (b"notes", False),
@@ -119,3 +124,43 @@ def test_no_name_of_a_redirected_stream_is_an_output(tmp_path: Path) -> None:
 
     (ordinary_link := tmp_path / "c").symlink_to("redirected")
     declare(reads=(), writes=[Output(ordinary_link, lines_with("text"))])
+
+
+def test_an_export_that_was_killed_while_it_wrote_its_record_keeps_its_folder() -> None:
+    Path("out").mkdir()
+    for name in ("run.lock", ".0123-4567.tmp"):
+        Path("out", name).touch()
+    assert _whole_folder(Path("out")).obstacle() is None
+
+
+def test_an_output_that_cannot_be_read_is_refused_with_the_reason(monkeypatch: pytest.MonkeyPatch) -> None:
+    os.symlink("n" * 300, "link")
+    with pytest.raises(StoreError, match=r"^link cannot be read: File name too long; choose another"):
+        declare(reads=[], writes=[ours("link")])
+
+    Path("x").write_text("private")
+    monkeypatch.setattr(os, "open", Mock(side_effect=PermissionError(errno.EACCES, "Permission denied")))
+    assert Output(Path("x"), document_with("a")).obstacle() == "cannot be read: Permission denied"
+
+
+@pytest.mark.parametrize(
+    ("name", "stand_in", "says"),
+    [
+        ("rename", Mock(side_effect=OSError(errno.EXDEV, "")), "out is a mount point"),  # as with a bind mount
+        ("access", Mock(return_value=False), "make that writable"),
+    ],
+)
+def test_a_folder_without_a_place_for_its_backup_is_refused_early(
+    name: str, stand_in: Mock, says: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Path("out/x").mkdir(parents=True)
+    monkeypatch.setattr(os, name, stand_in)
+    with pytest.raises(StoreError, match=says):
+        check_movable(Path("out"), [ours("out/x")])
+
+
+def test_the_backup_of_a_private_folder_is_private() -> None:
+    Path("out").mkdir(mode=0o700)
+    Path("out/x").touch()
+    set_aside_from(Path("out"), [ours("out/x")])
+    assert Path("out.old-1").stat().st_mode & 0o777 == 0o700

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import closing
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import StoreError
+from halo_forge.results.summary import Summary
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope, Times, phase_spans
 from halo_forge.store.files import is_locked, lock, unlock
 from halo_forge.store.identity import earlier_times
@@ -135,8 +137,8 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
 
     with continued(2) as store:
         assert (list(store.judged_keys), list(store.waiting_keys)) == ([("p", 1)], [("p", 3)])
-        judging = Times(judging_started_at=102, judged_at=103.25, judging_session=0)
-        assert earlier_times(store.identity) == [replace(MADE, generation_session=0), judging]
+        judged = replace(TIMES, generation_session=0, judging_session=0)
+        assert earlier_times(store.identity) == [judged, replace(MADE, generation_session=0)]
     log = StepLog(files.steps, lambda key: False)
     assert [log.earlier(PROBLEM, index) for index in range(3)] == [(FIRST, SECOND), (), (FIRST, SECOND)]
     assert len(files.steps.read_bytes().splitlines()) == 4
@@ -146,7 +148,7 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
         judge(store, episode(0, Ending.STEP_LIMIT))
     assert not Path(f"{files.samples}.old-2").exists()
     with continued(4) as store:
-        assert (len(earlier_times(store.identity)), store.session) == (4, 2)
+        assert (len(earlier_times(store.identity)), store.session) == (3, 2)
 
 
 def test_a_run_that_is_continued_and_judged_again_keeps_its_old_result_with_its_samples(files: RunFiles) -> None:
@@ -194,6 +196,7 @@ def test_a_later_try_counts_only_after_a_failure(files: RunFiles) -> None:
         zip([(), (), (), turns[:1], turns], (one for _, one in tries), strict=True)
     )
 
+    (files.tries / "._full-2.run.json").write_bytes(b"\0")  # macOS adds it to a copy
     assert files.of_all_tries() == [files.of_try(Feedback.FULL, number) for number in (2, 3, 4)]
     RunStore.open(files.result, IDENTITY, rejudge=True, renamed={"p": "q"}).close()
     assert list(peek(files.of_try(Feedback.FULL, 4)).waiting) == [("q", index) for index in range(3)]
@@ -262,9 +265,11 @@ def test_in_a_scope_the_first_covered_sample_of_a_program_is_no_repeat() -> None
     assert list(Scope({"p"}).of(continued)) == [judged(1, None), judged(0, 1)]
 
 
-def test_spans_survive_as_times() -> None:
-    spans = phase_spans([replace(TIMES, generation_session=0, judging_session=1)])
-    assert phase_spans(spans.as_times()) == spans
+def test_the_earlier_judging_of_a_continued_episode_counts_but_no_pause_does() -> None:
+    span = Times(judging_started_at=0, judged_at=50, judging_session=0)  # as earlier releases stored it
+    summary = Summary([], [span, replace(TIMES, generation_session=1, judging_session=1)])
+    timing = summary.result((1,), {"model": {}, "sampling": {}}, 0).timing
+    assert (timing.verification_time, timing.verification_span) == (1.25, 51.25)
 
 
 def test_a_line_has_every_field_of_a_sample_and_a_verdict_and_no_default_of_an_episode() -> None:
@@ -309,3 +314,30 @@ def test_the_times_of_deleted_episodes_do_not_count_for_new_ones(files: RunFiles
     files.steps.unlink()
     with RunStore.open(files.result, {}, reconcile=lambda _, stored, __: stored) as store:
         assert earlier_times(store.identity) == []
+
+
+def test_finishing_removes_the_steps_that_a_kill_has_left_of_finished_episodes(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store:
+        with closing(StepLog(files.steps, lambda key: False)) as log:
+            log.add(PROBLEM, 0, 0, FIRST)
+        judge(store, episode(0, Ending.FINISHED))
+        store.finish()
+    assert not files.steps.exists()
+
+
+def test_an_episode_that_starts_again_for_a_changed_problem_replaces_the_earlier_one(files: RunFiles) -> None:
+    changed = replace(PROBLEM, prompt="Changed.")
+    with closing(StepLog(files.steps, lambda key: False)) as log:
+        for problem, number in [(PROBLEM, 0), (PROBLEM, 1), (changed, 0), (PROBLEM, 1)]:
+            log.add(problem, 0, number, FIRST)
+    log = StepLog(files.steps, lambda key: False)
+    assert (log.earlier(PROBLEM, 0), log.earlier(changed, 0)) == ((), (FIRST,))
+
+
+def test_opening_a_run_drops_the_damaged_lines_of_its_later_tries(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store, store.open_try(Feedback.FULL, 2) as later:
+        for one in (store, later):
+            judge(one, sample(0), Outcome.WRONG_ANSWER)
+    later.files.samples.write_bytes(b"\0\n" + later.files.samples.read_bytes())
+    with RunStore.open(files.result, IDENTITY) as store:
+        assert [number for number, _ in read_tries(files, Feedback.FULL, 2, store.read_judged())] == [1, 2]
