@@ -78,6 +78,7 @@ from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
+from halo_forge.store.identity import different_run
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
@@ -86,6 +87,8 @@ from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 
 _FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
+# The result describes the samples, so these keys come from the stored run, and not from the engine that is open now.
+_STORED_KEYS = ("engine", "prompt_style", "thinking", *identity.ACCUMULATED_KEYS)
 
 
 class FromModel:
@@ -111,7 +114,7 @@ class FromModel:
     _weights_note: Note | None = None  # says that a server's weights could not be verified
     _learned: Sequence[Fingerprint] = ()  # the problems on which halo-forge has trained the model
     _weights: Checkpoint | None = None  # if the model is a directory
-    _stored_keys: tuple[str, ...] = identity.ACCUMULATED_KEYS  # what `description` takes from the stored run
+    _model_changes: tuple[str, ...] = ()  # how the model or its prompts differ from those of the stored samples
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -406,7 +409,7 @@ class FromModel:
         return self._sampling.identity() if agent is None else self._sampling.identity(agent=agent.identity())
 
     def resumption(self, settings: JSONObject, problems: ProblemSet) -> Resumption:
-        """The request to start or resume the run with these settings. A server must still have the same weights."""
+        """The request to start or resume the run with these settings. New samples need the same weights and prompts."""
         requested = identity.stored_settings(settings, problems)
         stored = {} if self._spec.fresh else started_run(RunFiles.of(self.output))
         if self._gguf_file is not None:
@@ -416,10 +419,13 @@ class FromModel:
         if isinstance(self._engine, ServesWeights):
             requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
             changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
-            changes += tuple(identity.prompt_differences(stored, requested))
-        if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
-            changes = ()  # rejudging alone needs no model
-            self._stored_keys += ("prompt_style", "thinking")  # the samples are not from the server as it is now
+        changes += tuple(identity.prompt_differences(stored, requested))  # --tries gives a base model chat prompts
+        self._model_changes = changes
+
+        # Without --rejudge, the stored score would be taken for that of the server as it is now.
+        may_differ = self._spec.rejudge or not isinstance(self._engine, ServesWeights)
+        if changes and may_differ and self.plan(self._chosen.problems).completion_tokens == 0:
+            changes = ()
         return Resumption(self.output, requested, self._spec, problems, changes)
 
     @contextlib.contextmanager
@@ -539,6 +545,8 @@ class FromModel:
         If the model runs on this machine's CPUs, judging gets a lower priority during generation. An agent's commands
         keep their priority, because the model waits for them.
         """
+        if self._model_changes:  # `resumption` can't foresee the later rounds of a training
+            raise different_run(store.files, self._model_changes)
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
         identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning})
@@ -554,7 +562,7 @@ class FromModel:
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
-        of_all_sessions = {key: stored[key] for key in self._stored_keys if key in stored}
+        of_all_sessions = {key: stored[key] for key in _STORED_KEYS if key in stored}
         return {**self._model_facts(), "name": self._name, "size_bytes": self._size_bytes, **of_all_sessions}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:

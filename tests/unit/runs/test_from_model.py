@@ -16,6 +16,7 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
 from halo_forge.runs import from_model, opening_notes
+from halo_forge.runs.execute import execute
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import open_judging
@@ -450,3 +451,27 @@ def test_a_run_is_deterministic_only_if_all_its_samples_are(engine: FakeEngine) 
     assert is_deterministic(False, samples=1)  # nothing is generated
     assert not is_deterministic(False, samples=2)
     assert not is_deterministic(True, samples=3)
+
+
+def test_a_local_model_adds_no_samples_with_other_prompts(engine: FakeEngine) -> None:
+    vars(engine).update(prompt_choice=PromptChoice(PromptStyle.CHAT, "--tries needs them"))
+    run(samples=1, tries=2)
+    vars(engine).update(prompt_choice=PromptChoice(PromptStyle.COMPLETION, "it is a base model"))
+    assert refusal(plan) == refusal(run) == other_run('model.prompt_style: "chat" there, "completion" now')
+    assert run(samples=1)[0].setting("model", "prompt_style") == "chat"  # nothing is generated
+
+
+def test_a_result_names_the_engine_of_its_samples(engine: FakeEngine) -> None:
+    for name in ("llamacpp", "llama-server"):
+        engine.info = replace(engine.info, engine=name)
+        assert run(samples=1)[0].setting("model", "engine") == "llamacpp"
+
+
+def test_a_later_round_is_not_drawn_from_other_weights(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = ServedEngine(weights={"digest": "old"})
+    engine.install(monkeypatch)
+    run(samples=1)
+    engine.weights, rounds = {"digest": "new"}, [{"a": 1, "b": 1}, {"a": 2, "b": 1}]
+    message = refusal(execute, spec(samples=1, rejudge=True), ignore, threading.Event(), lambda *_: rounds)
+    assert "the server has other weights now" in message
+    assert len(read_lines("r.samples.jsonl")) == 2
