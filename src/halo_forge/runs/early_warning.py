@@ -13,18 +13,25 @@ _MIN_CUT_SHARE = 0.25  # and only if they are at least this fraction of the samp
 
 
 def warn_on_truncated_thinking(
-    generate: Callable[[], Iterator[Sample]], limit: int, listener: Listener, *, is_chat: bool = True
+    generate: Callable[[], Iterator[Sample]],
+    limit: int,
+    listener: Listener,
+    *,
+    is_chat: Callable[[], bool] = lambda: True,
 ) -> Iterator[Sample]:
-    """Yield from `generate()`, and tell `listener` once if many samples reach the token `limit` while they think."""
+    """Yield from `generate()`, and tell `listener` once if many samples reach the token `limit` while they think.
+
+    `is_chat` is asked only then, because a server may have refused chat prompts in the meantime.
+    """
     cut = 0  # the number of samples that were truncated while thinking
-    options = f"--think-budget {advised_budget(limit)} --fresh"
-    if not is_chat:  # a budget needs chat prompts
-        options = f"--max-tokens {advised_budget(limit)} --fresh (if a problem has its own max_tokens, raise that)"
     has_warned = False
     for seen, sample in enumerate(generate(), 1):
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
-            has_warned = True
+            has_warned, tokens = True, advised_budget(limit)
+            options = f"--think-budget {tokens} --fresh"
+            if not is_chat():  # a budget needs chat prompts
+                options = f"--max-tokens {tokens} --fresh (if a problem has its own max_tokens, raise that)"
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
             listener(Note(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}", alarming=True))
         yield sample

@@ -7,7 +7,6 @@ import os
 import threading
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
 from itertools import chain
@@ -82,7 +81,7 @@ from halo_forge.store.identity import different_run
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject, Sample, SampleKeys, SamplingOverrides
+from halo_forge.types import Caveat, JSONObject, PromptStyle, Sample, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 
@@ -440,8 +439,6 @@ class FromModel:
         if not self._is_announced:
             self._announce(store, counts)
         with contextlib.ExitStack() as stack:
-            # Record the settings that a server refused, even if the run ends early.
-            stack.callback(lambda: identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)}))
             generate = None
             if counts.to_generate:
                 self._load(store)
@@ -449,11 +446,13 @@ class FromModel:
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
                 limit = longest_answer(judging.problems.problems, self._sampling)
-                is_chat = not has_completion_prompts(self.settings())
-                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=is_chat)
+                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=self._is_chat)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
+
+    def _is_chat(self) -> bool:
+        return not has_completion_prompts(self.settings())
 
     def start_round(self, quota: Quota) -> None:
         """Let the next `work` bring each problem to its number of samples. The result's `scope` stays as it is."""
@@ -508,7 +507,9 @@ class FromModel:
         if placement != Placement():
             self._listener(opening_notes.placement_note(placement))
 
-    def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
+    @contextlib.contextmanager
+    def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Sampler]:
+        """Yield the source of samples. What a server refuses meanwhile is recorded, even if the run ends early."""
         episodes = self._episode_plan(counts.to_generate)
         at_once = 1 if episodes is None else episodes.at_once
         if episodes is not None and self._shown_plan is not None and at_once != self._shown_plan.at_once:
@@ -523,19 +524,22 @@ class FromModel:
             on_episode=counts.played,
             cancel=self._cancel,
         )
-        return self._solver.open(self._engine, session)
+        was_chat = self._is_chat()
+        try:
+            with self._solver.open(self._engine, session) as sampler:
+                yield sampler
+        finally:
+            omitted, lacks_template = omitted_settings(self._engine), was_chat and not self._is_chat()
+            identity.add_to_model(store, {identity.OMITTED: omitted, identity.LACKS_TEMPLATE: lacks_template})
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
-        try:
-            with self._open_solver(store, judging, Counts(self.total)) as sampler:
-                generate = partial(self._generate, store, judging, sampler)
-                kind, load = self._spec.feedback_kind, partial(self._load, store)
-                outage = partial(outage_s, self._engine)
-                later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
-                return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
-        finally:
-            identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)})
+        with self._open_solver(store, judging, Counts(self.total)) as sampler:
+            generate = partial(self._generate, store, judging, sampler)
+            kind, load = self._spec.feedback_kind, partial(self._load, store)
+            outage = partial(outage_s, self._engine)
+            later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
+            return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
 
     def _generate(
         self, store: RunStore, judging: Judging, sampler: Sampler, requests: Iterable[GenerationRequest]
@@ -563,6 +567,8 @@ class FromModel:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
         of_all_sessions = {key: stored[key] for key in _STORED_KEYS if key in stored}
+        if stored.get(identity.LACKS_TEMPLATE):  # the stored style is the one that was assumed before the first request
+            of_all_sessions["prompt_style"] = PromptStyle.COMPLETION.value
         return {**self._model_facts(), "name": self._name, "size_bytes": self._size_bytes, **of_all_sessions}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:

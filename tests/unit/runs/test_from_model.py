@@ -45,6 +45,7 @@ from support.running import (
     write_lines,
     write_problems,
 )
+from support.serving import Act, Body, answer, error, serving
 from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -475,3 +476,15 @@ def test_a_later_round_is_not_drawn_from_other_weights(monkeypatch: pytest.Monke
     message = refusal(execute, spec(samples=1, rejudge=True), ignore, threading.Event(), lambda *_: rounds)
     assert "the server has other weights now" in message
     assert len(read_lines("r.samples.jsonl")) == 2
+
+
+def test_a_server_that_refuses_chat_prompts_is_known_to_get_completion_prompts() -> None:
+    def act(number: int, body: Body) -> Act:
+        if "messages" in body:
+            return error(400, "the model has no chat template")
+        return Act(answer(body, "length", text="<think>Hmm"))
+
+    with serving(act) as server:
+        (first, events), (again, _) = run(model=server.url), run(model=server.url)
+    assert "add --max-tokens 8192 --fresh" in events.alarms[0]
+    assert first.setting("model", "prompt_style") == again.setting("model", "prompt_style") == "completion"
