@@ -128,6 +128,8 @@ class FromModel:
         if callable(spec.model):  # it does its own sampling, so only a setting that --greedy implies is known
             unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in spec.chosen_sampling())
             self._sampling = replace(self._sampling, left_to_server=unknown_settings)
+        request = EngineRequest(self._model, self._sampling, longest_prompt=0, concurrency=spec.concurrency)
+        check_request(replace(request, options=spec.engine_option))  # before anything is downloaded or built
         self._set_problems(chosen)
         self.output = self._result_file()
 
@@ -159,11 +161,8 @@ class FromModel:
         """
         spec, model = self._spec, self._model
         self._adopt_stored_defaults()
-        if not callable(spec.model):
-            request = EngineRequest(model, self._sampling, longest_prompt=0, concurrency=spec.concurrency)
-            check_request(replace(request, options=spec.engine_option))
-            if model.path is not None and not model.path.exists():
-                raise ModelError(f"there is no file {model.path}")
+        if model.path is not None and not model.path.exists():
+            raise ModelError(f"there is no file {model.path}")
         sampling = self._sampling_identity()
         if spec.fresh or not (stored := started_run(RunFiles.of(self.output))):
             return sampling
