@@ -190,7 +190,6 @@ class FromModel:
             if self._adopt_stored_defaults():  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
-            self._keep_stored_engine()
             if self._spec.sampling == "model":
                 self._listener(Note(describe_sampling(self._sampling)))
             if dry_run:
@@ -258,19 +257,13 @@ class FromModel:
         if self._fim_note is not None:
             self._listener(self._fim_note)
 
-    def _keep_stored_engine(self) -> None:
-        """Switch to the fallback engine if the stored run used it, for example because the first did not start."""
-        fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
-        if fallback_request is None or fallback_request.source.engine in GGUF_ENGINES:
-            return
+    def _stored_fallback(self, request: EngineRequest) -> EngineRequest | None:
+        """The request for the fallback engine if the stored run used it, as when the first choice did not start."""
+        other = None if self._spec.fresh else fallback(request)
+        if other is None or other.source.engine in GGUF_ENGINES:
+            return None
         stored = started_run(RunFiles.of(self.output))
-        if as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
-            self._change_engine(fallback_request, "the stored run has it")
-
-    def _change_engine(self, request: EngineRequest, why: str) -> None:
-        self._engine.close()
-        self._engine, self._request = open_engine(request), request
-        self._engine_reason, self._is_as_asked = why, False
+        return other if as_object(stored.get("model")).get("engine") == other.source.engine else None
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
@@ -347,7 +340,8 @@ class FromModel:
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
         request = engine_request(source, spec, self._sampling, problems, dry_run=dry_run)
-        engine = open_engine(request)
+        kept_request = self._stored_fallback(request)
+        engine = open_engine(kept_request or request)
         has_fallen_back = engine.info.engine == source.otherwise
         self._request = (fallback(request) or request) if has_fallen_back else request  # don't retry an unfit engine
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
@@ -360,7 +354,8 @@ class FromModel:
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
         self._size_bytes = engine.info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
-        self._engine_reason = f"{source.engine} could not" if has_fallen_back else (source.why or "asked for")
+        why_fallback = "the stored run has it" if kept_request else f"{source.engine} could not"
+        self._engine_reason = why_fallback if has_fallen_back else (source.why or "asked for")
         stands_in = source.built_in is not None and source.built_in.name != spec.model
         self._is_as_asked = not has_fallen_back and not stands_in
         return engine
@@ -495,8 +490,9 @@ class FromModel:
             has_texts = store.judged_keys or store.waiting_keys or store.files.steps.exists()
             if self._request is None or has_texts:  # the texts of two engines must not be mixed
                 raise
-            why = f"{self._engine.info.engine} did not start"
-            self._change_engine(with_fallback(self._request, unfit), why)
+            why, self._request = f"{self._engine.info.engine} did not start", with_fallback(self._request, unfit)
+            self._engine.close()
+            self._engine = open_engine(self._request)
             self._listener(opening_notes.engine_note(self._engine, why))
             store.update_identity({**store.identity, "model": self._model_identity()})
             self._load(store)

@@ -119,7 +119,7 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
 
     engine.load_error = None
     assert run(samples=2)[1].notes[0] == "engine second (2.0): the stored run has it"
-    assert engine.loads == 0
+    assert (engine.loads, len(engine.opened_with)) == (0, 1)  # opening it may export the model
     assert run(samples=1, fresh=True)[0].setting("model", "engine") == "scripted"
 
     engine.load_error = EngineUnfit("no such layer")
