@@ -68,6 +68,7 @@ def execute(
             judging = stack.enter_context(open_judging(chosen.problems, spec, listener, cancel, answered=answered_ids))
             if isinstance(source, FromModel):
                 stack.enter_context(source.open())
+                source.reject_unfit_agent(judging)
                 source.skip_failed_set_ups(judging)
                 judging = source.drop_oversized_problems(judging)
             outputs = Outputs.declared(spec, source.output, judging.problems.problems)

@@ -198,6 +198,12 @@ class FromModel:
         finally:
             self._engine.close()
 
+    def reject_unfit_agent(self, judging: Judging) -> None:
+        """Have the solver refuse an engine that can't be its agent. Its other checks are slow, so `work` makes them."""
+        lacks_tools = self._sampling.offers_tools and capabilities(self._engine).tool_advice is None
+        if lacks_tools or (self._solver.agent is not None and isinstance(self._engine, Sampler)):
+            self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
+
     def skip_failed_set_ups(self, judging: Judging) -> None:
         """Generate nothing for a problem whose set-up failed. One with stored samples stays, to keep its verdicts."""
         faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in self.judgeable.problems}
@@ -480,8 +486,6 @@ class FromModel:
         """Load the model, so that the time does not count as generation, and record where it runs."""
         if self._is_loaded or not isinstance(self._engine, LoadsModel):
             return
-        if self._sampling.offers_tools and capabilities(self._engine).tool_advice is None:
-            return  # the solver will reject this engine, so skip the slow load
         started = time.monotonic()
         try:
             with waiting(self._listener, f"loading {self._name} with engine {self._engine.info.engine}"):

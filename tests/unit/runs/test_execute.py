@@ -303,6 +303,11 @@ def test_a_protocol_is_recorded_with_what_the_user_changed() -> None:
             "--greedy is temperature 0, and problem 'a' has a temperature of 0.5 of its own; leave --greedy out, or "
             "take it out of the file",
         ),
+        ({"agent": True}, "engine scripted answers problems, not conversations; it can't be an agent"),
+        (
+            {"model": lambda messages: "", "agent_format": "tools"},
+            "engine function has no tool calls; add --agent-format text",
+        ),
         ({"html": "r.json"}, "--html and --output would both write r.json; choose another --html"),
     ],
 )
