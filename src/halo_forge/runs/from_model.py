@@ -155,7 +155,7 @@ class FromModel:
             self._listener(Note(f"note: {len(custom)} of {total} own sampling settings"))
 
     def check(self, judging: Judging) -> JSONObject:
-        """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.
+        """Run the checks of `open` and `resumption` that need no open engine, so that a caller can fail early.
 
         Returns the sampling settings, as far as they are known without the model.
         """
@@ -168,11 +168,13 @@ class FromModel:
             return sampling
 
         # What only the open model shows counts as unchanged: the model itself, a detected template, its own sampling.
-        if (template := as_object(stored.get("sampling")).get("fim_template")) is not None:
+        stored_sampling = as_object(stored.get("sampling"))
+        if (template := stored_sampling.get("fim_template")) is not None:
             sampling.setdefault("fim_template", template)
         settings = {"model": stored.get("model"), "sampling": sampling, **self._prompt_flags(), **judging.identity()}
         if spec.sampling == "model":
-            settings["sampling"], spec = stored.get("sampling"), spec.model_copy(update={"max_steps": None})
+            own = [name for key in ("from_model", "left_to_server") for name in (key, *stored_sampling.get(key, ()))]
+            settings["sampling"] = sampling | {name: stored_sampling[name] for name in own if name in stored_sampling}
         if step_limit.raises_limit(stored, spec):  # this refusal comes before that of other differences
             step_limit.check_continuable(RunFiles.of(self.output), stored, settings)
         Resumption(self.output, identity.stored_settings(settings, judging.problems), spec, judging.problems).check()

@@ -370,7 +370,10 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
     run()
     store({"sampling": check() | {"fim_template": "qwen"}})
     assert check()["fim_template"] == "qwen"  # only the open model shows its template
-    assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
+    for own in ({"temperature": 0.25, "from_model": ["temperature"]}, {"top_p": None, "left_to_server": ["top_p"]}):
+        store({"sampling": check(seed=1, fresh=True) | own})
+        assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
+        assert refusal(check, sampling="model") == other_run("sampling.seed: 1 there, 0 now")
 
     store({"sampling": check(max_steps=2, fresh=True)})
     assert check(max_steps=3)["agent"]["max_steps"] == 3
