@@ -105,7 +105,7 @@ class FromModel:
     _gguf_file: Path | None = None
     _request: EngineRequest | None = None  # the request that opened `_engine`; None if the model is a function
     _is_open = _is_loaded = _is_announced = False
-    _warnings: Sequence[str] = ()  # from the solver's checks, for the plan
+    _warnings: Sequence[str] = ()  # from the checks of a dry run, for the plan
     _shown_plan: EpisodePlan | None = None  # the episode plan shown before the model was loaded
     _engine_reason: str | None = None  # why this engine was chosen, for the user
     _is_as_asked = True  # false if another engine or model stands in for the first choice
@@ -284,6 +284,8 @@ class FromModel:
         """Run the checks of `resumption` and `work` on the open model."""
         self.resumption({**self.settings(), **judging.identity()}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
+        if self._weights_warning is not None:
+            self._warnings = (*self._warnings, self._weights_warning)
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The requested samples. Pass `Judging.problems`, in which more problems may be marked as unjudgeable."""

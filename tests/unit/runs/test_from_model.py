@@ -201,6 +201,7 @@ def test_the_result_keeps_the_warning_that_a_server_may_have_changed(monkeypatch
     assert not any("may have changed" in warning for warning in run(samples=1)[0].warnings)
     for logprob in (-0.9, -0.5):  # the second time, the server has its first model back
         engine.weights = {"logprobs": [{"x": logprob}]}
+        assert any("may have changed" in warning for warning in plan().runs[0].warnings) is (logprob == -0.9)
         assert run(samples=2)[0].warnings[0].startswith("the server's model may have changed")
 
 
