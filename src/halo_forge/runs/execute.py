@@ -56,7 +56,7 @@ def execute(
     Raises:
         UserError: the run cannot start, or its files cannot be written.
         Cancelled: `cancel` was set. Finished work is kept.
-        PhaseFailed: generation failed in a round of `quotas`.
+        PhaseFailed: generation failed in a run with `quotas`.
     """
     declare_named_output(spec)
     chosen = choose_problems(spec)
@@ -86,10 +86,9 @@ def execute(
                 run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
-            failure = None
             with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {hint}"):
                 if quotas is not None and isinstance(source, FromModel):
-                    _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
+                    failure = _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
                     covers_whole_run = _is_whole_run(store, source.scope, ignore)
                 else:
                     with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
@@ -97,6 +96,8 @@ def execute(
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {hint}"):
                     failure = source.try_again(store, judging)
+            if quotas is not None and failure is not None:  # the result lacks the later rounds, and would look complete
+                raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
             if judging.sandbox.was_busy:
                 listener(Note(_BUSY_MACHINE))
 
@@ -134,8 +135,8 @@ def _draw_rounds(
     monitor: AbstractContextManager[None],
     listener: Listener,
     cancel: threading.Event,
-) -> None:
-    """Generate and judge each round. Raises `PhaseFailed` if one stops early, because a result would look complete."""
+) -> str | None:
+    """Generate and judge each round. Returns the error message if generation failed."""
     with ExitStack() as measuring:
         for number, quota in enumerate(map(Quota, quotas(store, judging.problems.problems)), 1):
             source.start_round(quota)
@@ -152,7 +153,8 @@ def _draw_rounds(
                 measuring.enter_context(monitor)  # only now is the model loaded
                 monitor = nullcontext()  # one measurement covers all rounds
                 if (failure := judge_all(judging, store, counts, work, listener, cancel)) is not None:
-                    raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
+                    return failure
+    return None
 
 
 def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, source: _Source, store: RunStore) -> JSONObject:

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import Cancelled, JudgedDifferently, ModelError
+from halo_forge.errors import Cancelled, EngineError, JudgedDifferently, ModelError, PhaseFailed
 from halo_forge.models import registry
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
@@ -397,3 +397,17 @@ def test_an_unreadable_problem_needs_neither_a_command_nor_python() -> None:
     write_lines("p.jsonl", [{"id": "a", "question": "Say ok.", "language": "bash", "command": "true"}, unreadable])
     assert run(verifier="custom")[0].unscored == 2
     assert "python" not in run(fresh=True)[0].run["tools"]
+
+
+@pytest.mark.parametrize("answers", [2, 5], ids=["in a later round", "in a later try of that round's sample"])
+def test_rounds_that_lack_a_sample_give_no_result(answers: int) -> None:
+    remaining = [NO_CODE] * answers
+
+    def model(messages: list[dict[str, str]]) -> str:
+        if not remaining:
+            raise EngineError("the server is gone")
+        return remaining.pop()
+
+    run_spec, rounds = spec(model=model, samples=1, tries=2), [{"a": 1, "b": 1}, {"a": 1, "b": 2}]
+    message = refusal(execute, run_spec, Events(), threading.Event(), lambda *_: rounds, kind=PhaseFailed)
+    assert (message, Path("r.json").exists()) == ("r.json is not complete: the server is gone", False)
