@@ -140,7 +140,7 @@ def test_ctrl_c_keeps_the_work_and_leaves_the_process_as_it_was(capsys: pytest.C
     with pytest.raises(KeyboardInterrupt):
         hf.run(model, PROBLEMS, samples=1)
     assert process_state() == before
-    assert re.search(r"stopped: (1 sample judged and 0|0 samples judged and 1) waiting", capsys.readouterr().err)
+    assert "stopped: 1 sample is kept" in capsys.readouterr().err
 
 
 def test_a_stopped_rejudging_is_resumed_without_that_keyword(capsys: pytest.CaptureFixture[str]) -> None:

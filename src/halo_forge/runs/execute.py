@@ -10,6 +10,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
+from itertools import chain
 
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, PhaseFailed, pluralise, stop_if_cancelled
 from halo_forge.problems import ProblemSet
@@ -35,7 +36,7 @@ from halo_forge.store.steps import decode_step
 from halo_forge.types import JSONObject, Problem, SampleKeys
 from halo_forge.types.events import Listener, Note, ignore
 
-PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
+PARTIAL_RUN_NOTE = "note: these numbers leave out some stored samples"
 _STOPPED_IN_LATER_TRY = "stopped: all first tries and the later ones so far are kept"
 _BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
@@ -180,7 +181,8 @@ def _note_missing_predictions(problems: ProblemSet, answered_ids: set[str], list
 
 
 def _describe_kept_work(store: RunStore) -> str:
-    kept = f"{pluralise(len(store.judged_keys), 'sample')} judged and {len(store.waiting_keys)} waiting are kept"
+    answers = sum(map(store.has_answer, chain(store.judged_keys, store.waiting_keys)))
+    kept = pluralise(answers, "sample is kept", "samples are kept")
     return f"{kept}, and so are the steps of unfinished episodes" if store.files.steps.exists() else kept
 
 
@@ -191,5 +193,5 @@ def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     unfinished = SampleKeys(key for key in started if not store.has_answer(key))  # such as reopened episodes
     if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, unfinished, *waiting)):
         kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
-        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}, and will count when asked for again"))
+        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))
     return not unrequested_count

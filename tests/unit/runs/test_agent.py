@@ -75,7 +75,7 @@ def test_a_reopened_episode_that_is_not_asked_for_is_no_part_of_the_times() -> N
     run(max_steps=1, **settings)
     part, events = run(max_steps=2, limit=1, **settings)
     assert part.timing.generation_time is None
-    assert "; 1 more of this run is kept, " in events.notes[1]
+    assert events.notes[1].endswith("; 1 more of this run is kept")
 
     whole, events = run(max_steps=2, **settings)
     assert whole.timing.generation_time is not None

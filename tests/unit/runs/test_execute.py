@@ -141,10 +141,7 @@ def test_a_run_grows_by_problems_and_samples_and_a_part_of_it_can_be_asked_for()
     assert passes(part) == {"a": (1, 1), "b": (1, 1)}
     assert (part.timing.generation_time, part.hardware) == (None, None)  # the times would include the other samples
     kept, nothing_generated, engine = events.notes
-    assert kept == (
-        "note: these numbers are of the samples asked for; 2 more of this run are kept, and will count when asked for "
-        "again"
-    )
+    assert kept == "note: these numbers leave out some stored samples; 2 more of this run are kept"
     assert nothing_generated.startswith("nothing is generated: the stored run of 2")
     assert nothing_generated.endswith(" has 2 samples already; to ask the model again, add --fresh")
     assert (engine, events.of(Planned), events.counts()) == (ENGINE, [], [(2, None, 2)] * 2)
@@ -195,7 +192,7 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
 
     settings: dict[str, Any] = {"k": 2, "metrics": "pass^2", "price_in": 1, "price_out": 2}
     assert refusal(execute, spec(**settings), stop_at_the_start, cancel, kind=Cancelled) == "stopped"
-    assert events.notes[-1] == f"stopped: 0 samples judged and 0 waiting are kept; {RESUME}"
+    assert events.notes[-1] == f"stopped: 0 samples are kept; {RESUME}"
     assert [line["id"] for line in read_lines("r.problems.jsonl")] == ["a", "b"]
     pending = read_pending(Path("r.pending.jsonl"))
 
@@ -207,7 +204,7 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
 
 def test_a_single_sample_that_is_not_asked_for_is_named_in_the_singular() -> None:
     run(limit=1)
-    assert "; 1 more of this run is kept, " in run(limit=1, samples=1)[1].notes[0]
+    assert run(limit=1, samples=1)[1].notes[0].endswith("; 1 more of this run is kept")
 
 
 def test_a_round_that_only_judges_does_not_say_that_nothing_is_generated() -> None:
