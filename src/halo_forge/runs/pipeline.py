@@ -22,7 +22,7 @@ from itertools import groupby
 from typing import Protocol
 from weakref import WeakValueDictionary
 
-from halo_forge.errors import Cancelled, EngineError, HaloForgeError
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, UserError
 from halo_forge.models.base import GenerationRequest, Sampler
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import Outcome, Problem, Sample, Turn, Verdict
@@ -85,8 +85,11 @@ class Pipeline:
         if generate is not None:
             self._generating.set()
             threads.append(threading.Thread(target=self._generate_all, args=(generate,), daemon=True))
-        for thread in threads:
-            thread.start()
+        try:
+            for thread in threads:
+                thread.start()
+        except RuntimeError:
+            self._error = UserError(f"the system refuses {self.workers} threads for judging; give fewer --workers")
         for thread in threads:
             while thread.is_alive():  # join() without a timeout would block signals
                 thread.join(_POLL_S)

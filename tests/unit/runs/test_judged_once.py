@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.answers.extract import program_digest
-from halo_forge.errors import JudgeError
+from halo_forge.errors import JudgeError, UserError
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import Anomaly, CustomTest, Language, Outcome, Problem, Sample, SampleForm, Verdict
@@ -172,3 +172,12 @@ def test_an_own_command_sees_the_whole_answer() -> None:
     own = replace(PROBLEMS["p"], custom=CustomTest("true"))
     assert program_digest(own, Sample("p", 0, CODE)) != program_digest(own, Sample("p", 1, ANSWER))
     assert program_digest(own, Sample("p", 0, ANSWER)) == program_digest(own, Sample("p", 1, ANSWER))
+
+
+def test_too_many_workers_for_the_system_are_the_users_mistake(output: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(thread: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    with pytest.raises(UserError, match="refuses 500 threads for judging; give fewer --workers"):
+        run(output, Judge(), workers=500)
