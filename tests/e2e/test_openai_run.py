@@ -218,7 +218,7 @@ def test_ctrl_c_while_the_server_works(halo: CommandLine) -> None:
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=LONG_S)
     assert process.returncode == 130
-    assert "stopped: 0 samples judged" in err
+    assert "stopped: 0 samples are kept" in err
     assert "Traceback" not in err
 
 

@@ -553,7 +553,7 @@ class FromModel:
         keep their priority, because the model waits for them.
         """
         if self._model_changes:  # `resumption` can't foresee the later rounds of a training
-            raise different_run(store.files, self._model_changes)
+            raise different_run(store.files, list(self._model_changes))
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
         identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning})

@@ -41,7 +41,7 @@ def test_a_listener_that_keeps_failing_lets_the_run_stop_in_order() -> None:
 
     with pytest.raises(BrokenPipeError):
         execute_in_child(spec(model=lambda messages: RIGHT), listener, threading.Event())
-    assert events.notes[-1].startswith("stopped: 0 samples judged")
+    assert events.notes[-1].startswith("stopped: 0 samples are kept")
 
 
 def test_an_interrupt_before_the_child_has_its_task_ends_it_quietly(capfd: pytest.CaptureFixture[str]) -> None:
