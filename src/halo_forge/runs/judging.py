@@ -47,6 +47,8 @@ if TYPE_CHECKING:
     from halo_forge.judge.cluster.dispatch import ClusterVerifier
     from halo_forge.judge.cluster.episodes import NodeHosts
 
+_ABOUT_TESTS = "changed_cell"  # the kind of caveat that only concerns inputs and expected outputs
+
 
 class ProtocolVerifier:
     """For ``--protocol``: extracts each program as another harness would, and has `verifier` judge it as it is."""
@@ -241,7 +243,9 @@ def adapt_to_verifier(problems: ProblemSet, verifier_name: str, listener: Listen
         replace(problem, cases=(), tests=None, entry_point=None, checker=None, interactor=None)
         for problem in problems.problems
     )
-    return replace(problems, problems=tuple(without_tests))
+    findings = tuple(finding for finding in problems.findings if finding.kind != _ABOUT_TESTS)
+    caveats = tuple(caveat for caveat in problems.caveats if caveat.kind != _ABOUT_TESTS)
+    return replace(problems, problems=tuple(without_tests), findings=findings, caveats=caveats)
 
 
 def measure_hardware(store: RunStore) -> AbstractContextManager[None]:

@@ -19,6 +19,7 @@ from halo_forge.results import load_results
 from halo_forge.runs import publish
 from halo_forge.runs.execute import execute
 from halo_forge.runs.identity import FORMAT, problem_hashes
+from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.sandbox.base import Tier
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.types import Prices
@@ -408,3 +409,10 @@ def test_rounds_that_lack_a_sample_give_no_result(answers: int) -> None:
     run_spec, rounds = spec(model=model, samples=1, tries=2), [{"a": 1, "b": 1}, {"a": 1, "b": 2}]
     message = refusal(execute, run_spec, Events(), threading.Event(), lambda *_: rounds, kind=PhaseFailed)
     assert (message, Path("r.json").exists()) == ("r.json is not complete: the server is gone", False)
+
+
+def test_a_verifier_that_runs_no_test_has_no_caveat_on_an_expected_output() -> None:
+    Path("p.csv").write_text("prompt,language,expected_output\nPrint it.,c,1E+12\n")
+    problems = load_problems("p.csv")
+    adapted = adapt_to_verifier(problems, "mingw", Events())
+    assert (len(problems.caveats), adapted.caveats, adapted.keeping(adapted.problems).caveats) == (1, (), ())
