@@ -87,16 +87,19 @@ def execute(
                 run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
-            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {hint}"):
-                if quotas is not None and isinstance(source, FromModel):
-                    failure = _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
-                    covers_whole_run = _is_whole_run(store, source.scope, ignore)
-                else:
-                    with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
-                        failure = judge_all(judging, store, counts, work, listener, cancel)
-            if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
-                with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {hint}"):
-                    failure = source.try_again(store, judging)
+            try:
+                with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {hint}"):
+                    if quotas is not None and isinstance(source, FromModel):
+                        failure = _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
+                        covers_whole_run = _is_whole_run(store, source.scope, ignore)
+                    else:
+                        with source.work(store, judging, counts) as work, monitor:  # loading is not measured
+                            failure = judge_all(judging, store, counts, work, listener, cancel)
+                if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
+                    with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {hint}"):
+                        failure = source.try_again(store, judging)
+            finally:
+                judging.record_cluster(store)
             if quotas is not None and failure is not None:  # the result lacks the later rounds, and would look complete
                 raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
             if judging.sandbox.was_busy:

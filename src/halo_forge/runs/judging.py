@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from halo_forge.judge.cluster.episodes import NodeHosts
 
 _ABOUT_TESTS = "changed_cell"  # the kind of caveat that only concerns inputs and expected outputs
+_ON_CLUSTER = "on_cluster"  # in a run's stored ``sandbox``, which --rejudge resets: whether other machines have judged
 
 
 class ProtocolVerifier:
@@ -117,21 +118,28 @@ class Judging:
             **protocol,
         }
 
+    def record_cluster(self, store: RunStore) -> None:
+        """Store that other machines have judged samples of the run, and in which sandboxes, if they have."""
+        if self.cluster is not None and self.cluster.description()["machines"]:
+            sandbox = with_tiers(store.identity["sandbox"], self.cluster.tiers) | {_ON_CLUSTER: True}
+            store.update_identity({**store.identity, "sandbox": sandbox})
+
     def settings(self, identity: JSONObject, ks: tuple[int, ...], stored_sandbox: JSONObject) -> JSONObject:
         """The ``run`` section of the result file: the identity, and further details for readers."""
         tiers, sandbox = tiers_of(stored_sandbox), stored_sandbox
         if self.sandbox.tier.value in tiers:  # otherwise this sandbox has judged nothing
             sandbox = with_tiers({"tier": self.sandbox.tier.value, "description": self.sandbox.description}, tiers)
-        sandbox = with_tiers(sandbox, () if self.cluster is None else self.cluster.tiers)
+        sandbox = {key: value for key, value in sandbox.items() if key != _ON_CLUSTER}
         run: JSONObject = {**identity, "k": list(ks), "sandbox": sandbox, "workers": self.workers}
         if self.problems.revision is not None:
             run["problems"] = {**run["problems"], "source": self.problems.source, "revision": self.problems.revision}
         if self.protocol is not None:
             options = {name: value for name, value in self.config.changed().items() if name not in ALWAYS_RECORDED}
             run["protocol"] = {**self.protocol.identity(), "changed": self.protocol.changes(identity) | options}
-        if self.cluster is not None:
-            commands = {} if self.nodes is None else self.nodes.commands()
-            run["cluster"] = {**self.cluster.description(), **({"commands": commands} if commands else {})}
+        if stored_sandbox.get(_ON_CLUSTER):
+            run["cluster"] = {"machines": {}} if self.cluster is None else self.cluster.description()
+            if self.nodes is not None and (commands := self.nodes.commands()):
+                run["cluster"]["commands"] = commands
 
         return {**run, "halo_forge": __version__, "python": platform.python_version(), "platform": platform.platform()}
 

@@ -6,6 +6,7 @@ import hashlib
 import platform
 import threading
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -19,7 +20,7 @@ from halo_forge.results import load_results
 from halo_forge.runs import publish
 from halo_forge.runs.execute import execute
 from halo_forge.runs.identity import FORMAT, problem_hashes
-from halo_forge.runs.judging import adapt_to_verifier
+from halo_forge.runs.judging import Judging, adapt_to_verifier
 from halo_forge.sandbox.base import Tier
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.types import Prices
@@ -416,3 +417,18 @@ def test_a_verifier_that_runs_no_test_has_no_caveat_on_an_expected_output() -> N
     problems = load_problems("p.csv")
     adapted = adapt_to_verifier(problems, "mingw", Events())
     assert (len(problems.caveats), adapted.caveats, adapted.keeping(adapted.problems).caveats) == (1, (), ())
+
+
+@pytest.mark.parametrize("machines", [{"node": 4}, {}])
+def test_a_result_names_a_cluster_only_if_it_has_judged_in_some_session(machines: dict[str, int]) -> None:
+    cluster: Any = SimpleNamespace(tiers={"elsewhere"}, description=lambda: {"machines": machines})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("halo_forge.runs.judging.Judging", partial(Judging, cluster=cluster))
+        first, _ = run()
+    for result in (first, run()[0]):
+        assert result.setting("sandbox", "also") == (["elsewhere"] if machines else None)
+        assert ("cluster" in result.run, result.run["sandbox"].keys() - {"also"}) == (
+            bool(machines),
+            {"tier", "description"},
+        )
+    assert "cluster" not in run(rejudge=True)[0].run
