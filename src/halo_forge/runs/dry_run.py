@@ -44,6 +44,7 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
         run = source.plan(judging.problems)
     else:
         with source.open(dry_run=True):
+            source.reject_unfit_agent(judging)
             judging = source.drop_oversized_problems(judging, dry_run=True)
             check_outputs(spec, source.output, chosen)
             source.check_without_generating(judging)
