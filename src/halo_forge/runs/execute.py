@@ -10,6 +10,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
+from itertools import chain
 
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, PhaseFailed, pluralise, stop_if_cancelled
 from halo_forge.problems import ProblemSet
@@ -35,7 +36,7 @@ from halo_forge.store.steps import decode_step
 from halo_forge.types import JSONObject, Problem, SampleKeys
 from halo_forge.types.events import Listener, Note, ignore
 
-PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
+PARTIAL_RUN_NOTE = "note: these numbers leave out some stored samples"
 _STOPPED_IN_LATER_TRY = "stopped: all first tries and the later ones so far are kept"
 _BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
@@ -56,7 +57,7 @@ def execute(
     Raises:
         UserError: the run cannot start, or its files cannot be written.
         Cancelled: `cancel` was set. Finished work is kept.
-        PhaseFailed: generation failed in a round of `quotas`.
+        PhaseFailed: generation failed in a run with `quotas`.
     """
     declare_named_output(spec)
     chosen = choose_problems(spec)
@@ -68,6 +69,7 @@ def execute(
             judging = stack.enter_context(open_judging(chosen.problems, spec, listener, cancel, answered=answered_ids))
             if isinstance(source, FromModel):
                 stack.enter_context(source.open())
+                source.reject_unfit_agent(judging)
                 source.skip_failed_set_ups(judging)
                 judging = source.drop_oversized_problems(judging)
             outputs = Outputs.declared(spec, source.output, judging.problems.problems)
@@ -85,17 +87,21 @@ def execute(
                 run = _run_section(spec, judging, settings, source, store)
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
-            failure = None
-            with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {hint}"):
-                if quotas is not None and isinstance(source, FromModel):
-                    _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
-                    covers_whole_run = _is_whole_run(store, source.scope, ignore)
-                else:
-                    with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
-                        failure = judge_all(judging, store, counts, work, listener, cancel)
-            if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
-                with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {hint}"):
-                    failure = source.try_again(store, judging)
+            try:
+                with _noting_a_stop(listener, lambda: f"stopped: {_describe_kept_work(store)}; {hint}"):
+                    if quotas is not None and isinstance(source, FromModel):
+                        failure = _draw_rounds(source, quotas, store, judging, monitor, listener, cancel)
+                        covers_whole_run = _is_whole_run(store, source.scope, ignore)
+                    else:
+                        with source.work(store, judging, counts) as work, monitor:  # loading is not measured
+                            failure = judge_all(judging, store, counts, work, listener, cancel)
+                if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
+                    with _noting_a_stop(listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {hint}"):
+                        failure = source.try_again(store, judging)
+            finally:
+                judging.record_cluster(store)
+            if quotas is not None and failure is not None:  # the result lacks the later rounds, and would look complete
+                raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
             if judging.sandbox.was_busy:
                 listener(Note(_BUSY_MACHINE))
 
@@ -133,8 +139,8 @@ def _draw_rounds(
     monitor: AbstractContextManager[None],
     listener: Listener,
     cancel: threading.Event,
-) -> None:
-    """Generate and judge each round. Raises `PhaseFailed` if one stops early, because a result would look complete."""
+) -> str | None:
+    """Generate and judge each round. Returns the error message if generation failed."""
     with ExitStack() as measuring:
         for number, quota in enumerate(map(Quota, quotas(store, judging.problems.problems)), 1):
             source.start_round(quota)
@@ -151,7 +157,8 @@ def _draw_rounds(
                 measuring.enter_context(monitor)  # only now is the model loaded
                 monitor = nullcontext()  # one measurement covers all rounds
                 if (failure := judge_all(judging, store, counts, work, listener, cancel)) is not None:
-                    raise PhaseFailed(f"{store.files.result} is not complete: {failure}")
+                    return failure
+    return None
 
 
 def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, source: _Source, store: RunStore) -> JSONObject:
@@ -177,7 +184,8 @@ def _note_missing_predictions(problems: ProblemSet, answered_ids: set[str], list
 
 
 def _describe_kept_work(store: RunStore) -> str:
-    kept = f"{pluralise(len(store.judged_keys), 'sample')} judged and {len(store.waiting_keys)} waiting are kept"
+    answers = sum(map(store.has_answer, chain(store.judged_keys, store.waiting_keys)))
+    kept = pluralise(answers, "sample is kept", "samples are kept")
     return f"{kept}, and so are the steps of unfinished episodes" if store.files.steps.exists() else kept
 
 
@@ -188,5 +196,5 @@ def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     unfinished = SampleKeys(key for key in started if not store.has_answer(key))  # such as reopened episodes
     if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, unfinished, *waiting)):
         kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
-        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}, and will count when asked for again"))
+        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))
     return not unrequested_count

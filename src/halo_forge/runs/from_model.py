@@ -7,7 +7,6 @@ import os
 import threading
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
 from itertools import chain
@@ -78,14 +77,17 @@ from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
+from halo_forge.store.identity import different_run
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import Quota, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject, Sample, SampleKeys, SamplingOverrides
+from halo_forge.types import Caveat, JSONObject, PromptStyle, Sample, SampleKeys, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Planned, waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 
 _FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
+# The result describes the samples, so these keys come from the stored run, and not from the engine that is open now.
+_STORED_KEYS = ("engine", "prompt_style", "thinking", *identity.ACCUMULATED_KEYS)
 
 
 class FromModel:
@@ -103,7 +105,7 @@ class FromModel:
     _gguf_file: Path | None = None
     _request: EngineRequest | None = None  # the request that opened `_engine`; None if the model is a function
     _is_open = _is_loaded = _is_announced = False
-    _warnings: Sequence[str] = ()  # from the solver's checks, for the plan
+    _warnings: Sequence[str] = ()  # from the checks of a dry run, for the plan
     _shown_plan: EpisodePlan | None = None  # the episode plan shown before the model was loaded
     _engine_reason: str | None = None  # why this engine was chosen, for the user
     _is_as_asked = True  # false if another engine or model stands in for the first choice
@@ -111,7 +113,7 @@ class FromModel:
     _weights_note: Note | None = None  # says that a server's weights could not be verified
     _learned: Sequence[Fingerprint] = ()  # the problems on which halo-forge has trained the model
     _weights: Checkpoint | None = None  # if the model is a directory
-    _stored_keys: tuple[str, ...] = identity.ACCUMULATED_KEYS  # what `description` takes from the stored run
+    _model_changes: tuple[str, ...] = ()  # how the model or its prompts differ from those of the stored samples
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -126,6 +128,8 @@ class FromModel:
         if callable(spec.model):  # it does its own sampling, so only a setting that --greedy implies is known
             unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in spec.chosen_sampling())
             self._sampling = replace(self._sampling, left_to_server=unknown_settings)
+        request = EngineRequest(self._model, self._sampling, longest_prompt=0, concurrency=spec.concurrency)
+        check_request(replace(request, options=spec.engine_option))  # before anything is downloaded or built
         self._set_problems(chosen)
         self.output = self._result_file()
 
@@ -151,27 +155,26 @@ class FromModel:
             self._listener(Note(f"note: {len(custom)} of {total} own sampling settings"))
 
     def check(self, judging: Judging) -> JSONObject:
-        """Run the checks of `open` and `resumption` that need no loaded model, so that a caller can fail early.
+        """Run the checks of `open` and `resumption` that need no open engine, so that a caller can fail early.
 
         Returns the sampling settings, as far as they are known without the model.
         """
         spec, model = self._spec, self._model
         self._adopt_stored_defaults()
-        if not callable(spec.model):
-            request = EngineRequest(model, self._sampling, longest_prompt=0, concurrency=spec.concurrency)
-            check_request(replace(request, options=spec.engine_option))
-            if model.path is not None and not model.path.exists():
-                raise ModelError(f"there is no file {model.path}")
+        if model.path is not None and not model.path.exists():
+            raise ModelError(f"there is no file {model.path}")
         sampling = self._sampling_identity()
         if spec.fresh or not (stored := started_run(RunFiles.of(self.output))):
             return sampling
 
         # What only the open model shows counts as unchanged: the model itself, a detected template, its own sampling.
-        if (template := as_object(stored.get("sampling")).get("fim_template")) is not None:
+        stored_sampling = as_object(stored.get("sampling"))
+        if (template := stored_sampling.get("fim_template")) is not None:
             sampling.setdefault("fim_template", template)
         settings = {"model": stored.get("model"), "sampling": sampling, **self._prompt_flags(), **judging.identity()}
         if spec.sampling == "model":
-            settings["sampling"], spec = stored.get("sampling"), spec.model_copy(update={"max_steps": None})
+            own = [name for key in ("from_model", "left_to_server") for name in (key, *stored_sampling.get(key, ()))]
+            settings["sampling"] = sampling | {name: stored_sampling[name] for name in own if name in stored_sampling}
         if step_limit.raises_limit(stored, spec):  # this refusal comes before that of other differences
             step_limit.check_continuable(RunFiles.of(self.output), stored, settings)
         Resumption(self.output, identity.stored_settings(settings, judging.problems), spec, judging.problems).check()
@@ -189,7 +192,6 @@ class FromModel:
             if self._adopt_stored_defaults():  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
-            self._keep_stored_engine()
             if self._spec.sampling == "model":
                 self._listener(Note(describe_sampling(self._sampling)))
             if dry_run:
@@ -197,6 +199,12 @@ class FromModel:
             yield
         finally:
             self._engine.close()
+
+    def reject_unfit_agent(self, judging: Judging) -> None:
+        """Have the solver refuse an engine that can't be its agent. Its other checks are slow, so `work` makes them."""
+        lacks_tools = self._sampling.offers_tools and capabilities(self._engine).tool_advice is None
+        if lacks_tools or (self._solver.agent is not None and isinstance(self._engine, Sampler)):
+            self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
     def skip_failed_set_ups(self, judging: Judging) -> None:
         """Generate nothing for a problem whose set-up failed. One with stored samples stays, to keep its verdicts."""
@@ -257,19 +265,13 @@ class FromModel:
         if self._fim_note is not None:
             self._listener(self._fim_note)
 
-    def _keep_stored_engine(self) -> None:
-        """Switch to the fallback engine if the stored run used it, for example because the first did not start."""
-        fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
-        if fallback_request is None or fallback_request.source.engine in GGUF_ENGINES:
-            return
+    def _stored_fallback(self, request: EngineRequest) -> EngineRequest | None:
+        """The request for the fallback engine if the stored run used it, as when the first choice did not start."""
+        other = None if self._spec.fresh else fallback(request)
+        if other is None or other.source.engine in GGUF_ENGINES:
+            return None
         stored = started_run(RunFiles.of(self.output))
-        if as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
-            self._change_engine(fallback_request, "the stored run has it")
-
-    def _change_engine(self, request: EngineRequest, why: str) -> None:
-        self._engine.close()
-        self._engine, self._request = open_engine(request), request
-        self._engine_reason, self._is_as_asked = why, False
+        return other if as_object(stored.get("model")).get("engine") == other.source.engine else None
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
@@ -282,6 +284,8 @@ class FromModel:
         """Run the checks of `resumption` and `work` on the open model."""
         self.resumption({**self.settings(), **judging.identity()}, judging.problems).check()
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
+        if self._weights_warning is not None:
+            self._warnings = (*self._warnings, self._weights_warning)
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The requested samples. Pass `Judging.problems`, in which more problems may be marked as unjudgeable."""
@@ -348,7 +352,8 @@ class FromModel:
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
         request = engine_request(source, spec, self._sampling, problems, dry_run=dry_run)
-        engine = open_engine(request)
+        kept_request = self._stored_fallback(request)
+        engine = open_engine(kept_request or request)
         has_fallen_back = engine.info.engine == source.otherwise
         self._request = (fallback(request) or request) if has_fallen_back else request  # don't retry an unfit engine
         is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
@@ -361,7 +366,8 @@ class FromModel:
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
         self._size_bytes = engine.info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
-        self._engine_reason = f"{source.engine} could not" if has_fallen_back else (source.why or "asked for")
+        why_fallback = "the stored run has it" if kept_request else f"{source.engine} could not"
+        self._engine_reason = why_fallback if has_fallen_back else (source.why or "asked for")
         stands_in = source.built_in is not None and source.built_in.name != spec.model
         self._is_as_asked = not has_fallen_back and not stands_in
         return engine
@@ -408,7 +414,7 @@ class FromModel:
         return self._sampling.identity() if agent is None else self._sampling.identity(agent=agent.identity())
 
     def resumption(self, settings: JSONObject, problems: ProblemSet) -> Resumption:
-        """The request to start or resume the run with these settings. A server must still have the same weights."""
+        """The request to start or resume the run with these settings. New samples need the same weights and prompts."""
         requested = identity.stored_settings(settings, problems)
         stored = {} if self._spec.fresh else started_run(RunFiles.of(self.output))
         if self._gguf_file is not None:
@@ -418,10 +424,13 @@ class FromModel:
         if isinstance(self._engine, ServesWeights):
             requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
             changes, self._weights_note = check_weights(stored, requested["model"][FINGERPRINT])
-            changes += tuple(identity.prompt_differences(stored, requested))
-        if changes and self._spec.rejudge and self.plan(self._chosen.problems).completion_tokens == 0:
-            changes = ()  # rejudging alone needs no model
-            self._stored_keys += ("prompt_style", "thinking")  # the samples are not from the server as it is now
+        changes += tuple(identity.prompt_differences(stored, requested))  # --tries gives a base model chat prompts
+        self._model_changes = changes
+
+        # Without --rejudge, the stored score would be taken for that of the server as it is now.
+        may_differ = self._spec.rejudge or not isinstance(self._engine, ServesWeights)
+        if changes and may_differ and self.plan(self._chosen.problems).completion_tokens == 0:
+            changes = ()
         return Resumption(self.output, requested, self._spec, problems, changes)
 
     @contextlib.contextmanager
@@ -436,8 +445,6 @@ class FromModel:
         if not self._is_announced:
             self._announce(store, counts)
         with contextlib.ExitStack() as stack:
-            # Record the settings that a server refused, even if the run ends early.
-            stack.callback(lambda: identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)}))
             generate = None
             if counts.to_generate:
                 self._load(store)
@@ -445,11 +452,13 @@ class FromModel:
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
                 limit = longest_answer(judging.problems.problems, self._sampling)
-                is_chat = not has_completion_prompts(self.settings())
-                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=is_chat)
+                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=self._is_chat)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
+
+    def _is_chat(self) -> bool:
+        return not has_completion_prompts(self.settings())
 
     def start_round(self, quota: Quota) -> None:
         """Let the next `work` bring each problem to its number of samples. The result's `scope` stays as it is."""
@@ -483,8 +492,6 @@ class FromModel:
         """Load the model, so that the time does not count as generation, and record where it runs."""
         if self._is_loaded or not isinstance(self._engine, LoadsModel):
             return
-        if self._sampling.offers_tools and capabilities(self._engine).tool_advice is None:
-            return  # the solver will reject this engine, so skip the slow load
         started = time.monotonic()
         try:
             with waiting(self._listener, f"loading {self._name} with engine {self._engine.info.engine}"):
@@ -493,8 +500,9 @@ class FromModel:
             has_texts = store.judged_keys or store.waiting_keys or store.files.steps.exists()
             if self._request is None or has_texts:  # the texts of two engines must not be mixed
                 raise
-            why = f"{self._engine.info.engine} did not start"
-            self._change_engine(with_fallback(self._request, unfit), why)
+            why, self._request = f"{self._engine.info.engine} did not start", with_fallback(self._request, unfit)
+            self._engine.close()
+            self._engine = open_engine(self._request)
             self._listener(opening_notes.engine_note(self._engine, why))
             store.update_identity({**store.identity, "model": self._model_identity()})
             self._load(store)
@@ -504,7 +512,9 @@ class FromModel:
         if placement != Placement():
             self._listener(opening_notes.placement_note(placement))
 
-    def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
+    @contextlib.contextmanager
+    def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Sampler]:
+        """Yield the source of samples. What a server refuses meanwhile is recorded, even if the run ends early."""
         episodes = self._episode_plan(counts.to_generate)
         at_once = 1 if episodes is None else episodes.at_once
         if episodes is not None and self._shown_plan is not None and at_once != self._shown_plan.at_once:
@@ -519,19 +529,22 @@ class FromModel:
             on_episode=counts.played,
             cancel=self._cancel,
         )
-        return self._solver.open(self._engine, session)
+        was_chat = self._is_chat()
+        try:
+            with self._solver.open(self._engine, session) as sampler:
+                yield sampler
+        finally:
+            omitted, lacks_template = omitted_settings(self._engine), was_chat and not self._is_chat()
+            identity.add_to_model(store, {identity.OMITTED: omitted, identity.LACKS_TEMPLATE: lacks_template})
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
-        try:
-            with self._open_solver(store, judging, Counts(self.total)) as sampler:
-                generate = partial(self._generate, store, judging, sampler)
-                kind, load = self._spec.feedback_kind, partial(self._load, store)
-                outage = partial(outage_s, self._engine)
-                later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
-                return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
-        finally:
-            identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)})
+        with self._open_solver(store, judging, Counts(self.total)) as sampler:
+            generate = partial(self._generate, store, judging, sampler)
+            kind, load = self._spec.feedback_kind, partial(self._load, store)
+            outage = partial(outage_s, self._engine)
+            later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
+            return later.run(self.judgeable.of(store.read_judged()), self._spec.max_tries)
 
     def _generate(
         self, store: RunStore, judging: Judging, sampler: Sampler, requests: Iterable[GenerationRequest]
@@ -541,6 +554,8 @@ class FromModel:
         If the model runs on this machine's CPUs, judging gets a lower priority during generation. An agent's commands
         keep their priority, because the model waits for them.
         """
+        if self._model_changes:  # `resumption` can't foresee the later rounds of a training
+            raise different_run(store.files, list(self._model_changes))
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
         identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning})
@@ -556,7 +571,9 @@ class FromModel:
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
-        of_all_sessions = {key: stored[key] for key in self._stored_keys if key in stored}
+        of_all_sessions = {key: stored[key] for key in _STORED_KEYS if key in stored}
+        if stored.get(identity.LACKS_TEMPLATE):  # the stored style is the one that was assumed before the first request
+            of_all_sessions["prompt_style"] = PromptStyle.COMPLETION.value
         return {**self._model_facts(), "name": self._name, "size_bytes": self._size_bytes, **of_all_sessions}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:

@@ -6,19 +6,21 @@ import hashlib
 import platform
 import threading
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from halo_forge.errors import Cancelled, JudgedDifferently, ModelError
+from halo_forge.errors import Cancelled, EngineError, JudgedDifferently, ModelError, PhaseFailed
 from halo_forge.models import registry
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.runs import publish
 from halo_forge.runs.execute import execute
 from halo_forge.runs.identity import FORMAT, problem_hashes
+from halo_forge.runs.judging import Judging, adapt_to_verifier
 from halo_forge.sandbox.base import Tier
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.types import Prices
@@ -141,10 +143,7 @@ def test_a_run_grows_by_problems_and_samples_and_a_part_of_it_can_be_asked_for()
     assert passes(part) == {"a": (1, 1), "b": (1, 1)}
     assert (part.timing.generation_time, part.hardware) == (None, None)  # the times would include the other samples
     kept, nothing_generated, engine = events.notes
-    assert kept == (
-        "note: these numbers are of the samples asked for; 2 more of this run are kept, and will count when asked for "
-        "again"
-    )
+    assert kept == "note: these numbers leave out some stored samples; 2 more of this run are kept"
     assert nothing_generated.startswith("nothing is generated: the stored run of 2")
     assert nothing_generated.endswith(" has 2 samples already; to ask the model again, add --fresh")
     assert (engine, events.of(Planned), events.counts()) == (ENGINE, [], [(2, None, 2)] * 2)
@@ -195,7 +194,7 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
 
     settings: dict[str, Any] = {"k": 2, "metrics": "pass^2", "price_in": 1, "price_out": 2}
     assert refusal(execute, spec(**settings), stop_at_the_start, cancel, kind=Cancelled) == "stopped"
-    assert events.notes[-1] == f"stopped: 0 samples judged and 0 waiting are kept; {RESUME}"
+    assert events.notes[-1] == f"stopped: 0 samples are kept; {RESUME}"
     assert [line["id"] for line in read_lines("r.problems.jsonl")] == ["a", "b"]
     pending = read_pending(Path("r.pending.jsonl"))
 
@@ -207,7 +206,7 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
 
 def test_a_single_sample_that_is_not_asked_for_is_named_in_the_singular() -> None:
     run(limit=1)
-    assert "; 1 more of this run is kept, " in run(limit=1, samples=1)[1].notes[0]
+    assert run(limit=1, samples=1)[1].notes[0].endswith("; 1 more of this run is kept")
 
 
 def test_a_round_that_only_judges_does_not_say_that_nothing_is_generated() -> None:
@@ -303,6 +302,11 @@ def test_a_protocol_is_recorded_with_what_the_user_changed() -> None:
             "--greedy is temperature 0, and problem 'a' has a temperature of 0.5 of its own; leave --greedy out, or "
             "take it out of the file",
         ),
+        ({"agent": True}, "engine scripted answers problems, not conversations; it can't be an agent"),
+        (
+            {"model": lambda messages: "", "agent_format": "tools"},
+            "engine function has no tool calls; add --agent-format text",
+        ),
         ({"html": "r.json"}, "--html and --output would both write r.json; choose another --html"),
     ],
 )
@@ -311,7 +315,8 @@ def test_a_run_that_cannot_start_writes_nothing(settings: dict[str, Any], messag
     assert files_in() == ["m.jsonl", "p.jsonl"]
 
 
-def test_an_engine_refuses_options_that_it_lacks() -> None:
+def test_an_engine_refuses_options_that_it_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("halo_forge.runs.from_model.download_model")  # the refusal comes before any download
     assert refusal(run, concurrency=2, kind=ModelError).startswith("--concurrency is for servers")
     assert refusal(run, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")
     assert refusal(run, engine="nothing", kind=ModelError).startswith("unknown engine 'nothing'")
@@ -391,3 +396,39 @@ def test_an_unreadable_problem_needs_neither_a_command_nor_python() -> None:
     write_lines("p.jsonl", [{"id": "a", "question": "Say ok.", "language": "bash", "command": "true"}, unreadable])
     assert run(verifier="custom")[0].unscored == 2
     assert "python" not in run(fresh=True)[0].run["tools"]
+
+
+@pytest.mark.parametrize("answers", [2, 5], ids=["in a later round", "in a later try of that round's sample"])
+def test_rounds_that_lack_a_sample_give_no_result(answers: int) -> None:
+    remaining = [NO_CODE] * answers
+
+    def model(messages: list[dict[str, str]]) -> str:
+        if not remaining:
+            raise EngineError("the server is gone")
+        return remaining.pop()
+
+    run_spec, rounds = spec(model=model, samples=1, tries=2), [{"a": 1, "b": 1}, {"a": 1, "b": 2}]
+    message = refusal(execute, run_spec, Events(), threading.Event(), lambda *_: rounds, kind=PhaseFailed)
+    assert (message, Path("r.json").exists()) == ("r.json is not complete: the server is gone", False)
+
+
+def test_a_verifier_that_runs_no_test_has_no_caveat_on_an_expected_output() -> None:
+    Path("p.csv").write_text("prompt,language,expected_output\nPrint it.,c,1E+12\n")
+    problems = load_problems("p.csv")
+    adapted = adapt_to_verifier(problems, "mingw", Events())
+    assert (len(problems.caveats), adapted.caveats, adapted.keeping(adapted.problems).caveats) == (1, (), ())
+
+
+@pytest.mark.parametrize("machines", [{"node": 4}, {}])
+def test_a_result_names_a_cluster_only_if_it_has_judged_in_some_session(machines: dict[str, int]) -> None:
+    cluster: Any = SimpleNamespace(tiers={"elsewhere"}, description=lambda: {"machines": machines})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("halo_forge.runs.judging.Judging", partial(Judging, cluster=cluster))
+        first, _ = run()
+    for result in (first, run()[0]):
+        assert result.setting("sandbox", "also") == (["elsewhere"] if machines else None)
+        assert ("cluster" in result.run, result.run["sandbox"].keys() - {"also"}) == (
+            bool(machines),
+            {"tier", "description"},
+        )
+    assert "cluster" not in run(rejudge=True)[0].run

@@ -47,6 +47,7 @@ from support.running import (
     write_lines,
     write_problems,
 )
+from support.serving import Act, Body, answer, error, serving
 from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -120,7 +121,7 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
 
     engine.load_error = None
     assert run(samples=2)[1].notes[0] == "engine second (2.0): the stored run has it"
-    assert engine.loads == 0
+    assert (engine.loads, len(engine.opened_with)) == (0, 1)  # opening it may export the model
     assert run(samples=1, fresh=True)[0].setting("model", "engine") == "scripted"
 
     engine.load_error = EngineUnfit("no such layer")
@@ -202,6 +203,7 @@ def test_the_result_keeps_the_warning_that_a_server_may_have_changed(monkeypatch
     assert not any("may have changed" in warning for warning in run(samples=1)[0].warnings)
     for logprob in (-0.9, -0.5):  # the second time, the server has its first model back
         engine.weights = {"logprobs": [{"x": logprob}]}
+        assert any("may have changed" in warning for warning in plan().runs[0].warnings) is (logprob == -0.9)
         assert run(samples=2)[0].warnings[0].startswith("the server's model may have changed")
 
 
@@ -371,7 +373,10 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
     run()
     store({"sampling": check() | {"fim_template": "qwen"}})
     assert check()["fim_template"] == "qwen"  # only the open model shows its template
-    assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
+    for own in ({"temperature": 0.25, "from_model": ["temperature"]}, {"top_p": None, "left_to_server": ["top_p"]}):
+        store({"sampling": check(seed=1, fresh=True) | own})
+        assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
+        assert refusal(check, sampling="model") == other_run("sampling.seed: 1 there, 0 now")
 
     store({"sampling": check(max_steps=2, fresh=True)})
     assert check(max_steps=3)["agent"]["max_steps"] == 3
@@ -462,3 +467,39 @@ def test_a_run_is_deterministic_only_if_all_its_samples_are(engine: FakeEngine) 
     assert is_deterministic(False, samples=1)  # nothing is generated
     assert not is_deterministic(False, samples=2)
     assert not is_deterministic(True, samples=3)
+
+
+def test_a_local_model_adds_no_samples_with_other_prompts(engine: FakeEngine) -> None:
+    vars(engine).update(prompt_choice=PromptChoice(PromptStyle.CHAT, "--tries needs them"))
+    run(samples=1, tries=2)
+    vars(engine).update(prompt_choice=PromptChoice(PromptStyle.COMPLETION, "it is a base model"))
+    assert refusal(plan) == refusal(run) == other_run('model.prompt_style: "chat" there, "completion" now')
+    assert run(samples=1)[0].setting("model", "prompt_style") == "chat"  # nothing is generated
+
+
+def test_a_result_names_the_engine_of_its_samples(engine: FakeEngine) -> None:
+    for name in ("llamacpp", "llama-server"):
+        engine.info = replace(engine.info, engine=name)
+        assert run(samples=1)[0].setting("model", "engine") == "llamacpp"
+
+
+def test_a_later_round_is_not_drawn_from_other_weights(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = ServedEngine(weights={"digest": "old"})
+    engine.install(monkeypatch)
+    run(samples=1)
+    engine.weights, rounds = {"digest": "new"}, [{"a": 1, "b": 1}, {"a": 2, "b": 1}]
+    message = refusal(execute, spec(samples=1, rejudge=True), ignore, threading.Event(), lambda *_: rounds)
+    assert "the server has other weights now" in message
+    assert len(read_lines("r.samples.jsonl")) == 2
+
+
+def test_a_server_that_refuses_chat_prompts_is_known_to_get_completion_prompts() -> None:
+    def act(number: int, body: Body) -> Act:
+        if "messages" in body:
+            return error(400, "the model has no chat template")
+        return Act(answer(body, "length", text="<think>Hmm"))
+
+    with serving(act) as server:
+        (first, events), (again, _) = run(model=server.url), run(model=server.url)
+    assert "add --max-tokens 8192 --fresh" in events.alarms[0]
+    assert first.setting("model", "prompt_style") == again.setting("model", "prompt_style") == "completion"
