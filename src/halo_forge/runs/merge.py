@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
 from itertools import groupby, pairwise
@@ -99,15 +99,18 @@ class _ShardResult:
 
     def __post_init__(self) -> None:
         """Refuse files that lack verdicts of the result, as after an incomplete copy or a stopped --rejudge."""
+        stored: defaultdict[int, Counter[str]] = defaultdict(Counter)  # the outcomes of each try
         try:
-            stored = Counter(number for number, judged in self._tries() if judged.verdict.score is not None)
+            for number, judged in self._tries():
+                stored[number][judged.verdict.outcome] += judged.verdict.score is not None
         except SampleFileError as error:
             raise ResultFileError(f"{error}; {_COPY_ADVICE}") from None
         for number, counted in self.result.all_tries.items():
-            if stored[number] < counted.samples:
+            if (found := (stored[number] & Counter(counted.outcomes)).total()) < counted.samples:
                 files = self.files if number == 1 else self.files.of_try(self.result.feedback, number)
                 what = f"{self.path} counts {pluralise(counted.samples, 'verdict')} in {files.samples}"
-                raise ResultFileError(f"{what}, which has {stored[number]}; {_COPY_ADVICE}")
+                has = found if found == stored[number].total() else "other verdicts"
+                raise ResultFileError(f"{what}, which has {has}; {_COPY_ADVICE}")
 
     def _tries(self, *, timed: bool = True) -> Iterator[tuple[int, JudgedSample]]:
         first_tries = self.scope.of(read_samples_file(self.files.samples), timed=timed)
@@ -226,7 +229,9 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
             raise ResultFileError(f"{both} are parts of different problems, or of different choices of them")
 
         changes = differences(_summary_settings(first), _summary_settings(shard))
-        changes += run_differences(merged, shard.identity)
+        # A result may be newer than its companion files. Its model has a name for display, which may differ.
+        stated = ({**part.result.run, "model": None} for part in (first, shard))
+        changes += run_differences(merged, shard.identity) or run_differences(*stated)
         weights = compare_fingerprints(*((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity)))
         if weights.match is Match.OTHER:
             changes.append(f"its server had other weights: {weights.observed}")

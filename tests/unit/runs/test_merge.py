@@ -264,6 +264,10 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     )
     mismatch = f"{two} does not belong to {one}: "
     assert refusal_after("parts/2.run.json", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
+    assert refusal_after(two, "run", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
+    assert refusal_after(two, "outcomes", to={"time_limit": 2}).startswith(
+        f"{two} counts 2 verdicts in parts/2.samples.jsonl, which has other verdicts; copy all files"
+    )
     assert refusal_after(two, "run", "samples", to=3) == f"{mismatch}samples: 2 there, 3 now"
     assert refusal_after(two, "run", "k", to=[1]) == f"{mismatch}k: [1, 5, 10] there, [1] now"
     assert (
