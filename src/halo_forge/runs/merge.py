@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
@@ -25,7 +26,16 @@ from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
-from halo_forge.runs.identity import combined_model, load_time, problem_hashes, run_differences, tiers_of, with_tiers
+from halo_forge.runs.identity import (
+    WEIGHTS_WARNING,
+    combined_model,
+    load_time,
+    problem_hashes,
+    run_differences,
+    stored_hashes,
+    tiers_of,
+    with_tiers,
+)
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
@@ -37,7 +47,7 @@ from halo_forge.store.identity import EARLIER_TIMES, differences, join_differenc
 from halo_forge.store.lines import decode_as, decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
 from halo_forge.store.tries import read_tries
-from halo_forge.types import JSONObject
+from halo_forge.types import Caveat, JSONObject
 from halo_forge.types.events import Listener, Note
 
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
@@ -138,12 +148,12 @@ def merge(
     shards.sort(key=lambda shard: not shard.result.total)  # the first one describes the model, so it needs samples
     identity = _merged_identity(shards)
     source = os.path.expanduser(shards[0].result.setting("shard", "prompts")) if prompts is None else prompts
-    problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards)
+    problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards, identity)
     _note_shorter_prompts(shards, problems, listener)
     identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems)}
     if "samples_file" in identity:
         identity["samples_file"]["problems"] = problems.hash
-    run = _run_settings(shards, problems, listener)
+    run = _run_settings(shards, problems, listener) | ({} if prompts is None else {"prompts": prompts})
 
     subject = shards[0].result.model or "run"
     name = safe_name(stem(subject) if "samples_file" in identity else subject, problems.name)
@@ -157,6 +167,8 @@ def merge(
     if stored and (changes := run_differences(stored, identity)):
         what = f"{files.run} belongs to a run with other settings ({join_differences(changes)})"
         raise StoreError(f"{what}; choose another --output")
+    if stored and stored_hashes(stored)["hashes"] != identity["problems"]["hashes"]:
+        listener(Note(f"note: {files.run} belongs to a run of other problems, which is kept as a backup"))
 
     cost = shards[0].result.cost
     prices = None if cost is None else cost.prices
@@ -184,6 +196,8 @@ def merge(
         result = add_tries(result, problems, store, prices)
         model_names = _model_names(shards) if "samples_file" in run else None
         result = deliver(result, problems, store, listener, advice=_RESUME_ADVICE, model_names=model_names)
+    if result.total_missing:  # resuming a shard removes its unscored samples, to judge them again
+        listener(Note(f"a shard's files lack unscored samples of its result; {_RESUME_ADVICE}"))
     if page is not None:
         write_page(page.path, merged, listener)
     return result
@@ -238,6 +252,10 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
         if changes:
             raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
         merged = _combined([merged, shard.identity])
+        if weights.match is Match.UNSURE:
+            merged["model"][WEIGHTS_WARNING] = (
+                f"the server of part {shard.number} may have had another model: {weights.observed}"
+            )
     return merged
 
 
@@ -281,13 +299,16 @@ def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, 
         listener(Note(f"note: other parts have prompts of {tokens:,} tokens, but {path} has none; {advice}"))
 
 
-def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult]) -> ProblemSet:
+def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], identity: JSONObject) -> ProblemSet:
     """Carry over the shards' caveats about the model, because it may not be on this machine."""
     caveats = [caveat for shard in shards for caveat in shard.result.caveats]
     kept = {caveat.what: caveat for caveat in caveats if caveat.kind in ("adapter_unused", "weights_changed")}
+    if warning := (identity["model"] or {}).get(WEIGHTS_WARNING):
+        kept[warning] = Caveat("weights_changed", warning)
     if learned := [caveat for caveat in caveats if caveat.kind == "learned"]:
         count = sum(caveat.problems or 0 for caveat in learned)
-        what = f"the model was trained on {count} of {pluralise(len(problems.problems), 'problem')}"
+        share = f"{count} of {pluralise(len(problems.problems), 'problem')}"
+        what = re.sub(r"\d+ of \d+ problems?", share, learned[0].what, count=1)
         kept[what] = replace(learned[0], what=what, problems=count)
     return replace(problems, caveats=(*problems.caveats, *kept.values()))
 

@@ -103,7 +103,8 @@ def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_pla
     Path("p.jsonl").rename("moved/p.jsonl")
     assert refusal(merged).startswith("the problems of these results cannot be read (")
     result = merged(prompts="moved/p.jsonl")
-    assert (result.path, passes(result), result.run) == ("results/s-p-merged.json", passes(whole), whole.run)
+    assert (result.path, passes(result)) == ("results/s-p-merged.json", passes(whole))
+    assert result.run == whole.run | {"prompts": "moved/p.jsonl"}
     assert read_json("results/s-p-merged.run.json") == read_json("r.run.json")
 
     write_problems("ab", prompt="Other.")
@@ -154,7 +155,7 @@ def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: py
     result = merged()
     assert (list(passes(result)), result.unscored, result.missing) == (["a", "b"], 2, 0)
     caveats = {caveat.kind: caveat.what for caveat in result.caveats}
-    assert caveats["learned"] == "the model was trained on 2 of 3 problems"
+    assert caveats["learned"] == "the model was trained on 2 of 3 problems, such as 'a'"
     assert "incomplete" not in caveats
     assert [caveat.what for caveat in result.caveats if caveat.kind == unused.kind] == [unused.what]
 
@@ -421,3 +422,27 @@ def test_a_run_that_ended_before_its_first_sample_is_no_obstacle() -> None:
     write_lines("r.run.json", [read_json("parts/1.run.json")])
     edit("r.run.json", "sampling", "seed", to=1)
     assert merged(output="r.json").samples.total == 2
+
+
+def test_servers_whose_weights_may_differ_get_a_caveat() -> None:
+    run_shards(samples=1)
+    for number in (1, 2):
+        edit(f"parts/{number}.run.json", "model", "fingerprint", to={"path": str(number)})
+    assert [caveat.what for caveat in merged().caveats if caveat.kind == "weights_changed"] == [
+        "the server of part 2 may have had another model: it loads its weights from another path"
+    ]
+
+
+def test_a_run_of_other_problems_is_not_set_aside_silently() -> None:
+    run_shards(samples=1)
+    run(samples=1, limit=1)
+    merged(output="r.json", events=(events := Events()))
+    assert events.notes == ["note: r.run.json belongs to a run of other problems, which is kept as a backup"]
+
+
+def test_unscored_samples_that_a_resumed_shard_has_removed_get_advice_for_the_shard() -> None:
+    write_lines("s.jsonl", [{"task_id": "a", "solution": "", "finish_reason": "error"}])
+    run_shards(samples_file="s.jsonl")
+    Path("parts/1.samples.jsonl").write_text("")
+    assert merged(events=(events := Events())).missing == 1
+    assert events.notes[-1].endswith("run the command of that shard again, and merge again")
