@@ -325,8 +325,13 @@ def _with_faults_of_shards(problems: ProblemSet, shards: Sequence[_ShardResult],
 
 def _model_names(shards: Sequence[_ShardResult]) -> dict[str, str]:
     """For each SWE-bench instance, the model that its scored prediction names. A file may mix models."""
-    files = (official_folder(shard.files.result) / PREDICTIONS for shard in shards)
-    return {line["instance_id"]: line[MODEL_KEY] for file in files for line in intact_lines(file, decode_line)}
+    names: dict[str, str] = {}
+    for shard in shards:
+        if first_name := shard.result.setting("model", MODEL_KEY):  # in case its predictions were not copied
+            names |= dict.fromkeys(shard.scope.problems, first_name)
+        lines = intact_lines(official_folder(shard.files.result) / PREDICTIONS, decode_line)
+        names |= {line["instance_id"]: line[MODEL_KEY] for line in lines if line.keys() >= {"instance_id", MODEL_KEY}}
+    return names
 
 
 def _combined(settings: Sequence[JSONObject]) -> JSONObject:

@@ -22,7 +22,7 @@ from halo_forge.report.tracking.post import post
 from halo_forge.results import load_results
 from halo_forge.results.revisions import describe_judges, has_other_revision, how_to_judge_again
 from halo_forge.results.schema import Result
-from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
+from halo_forge.results.swe_bench import instance_ids, official_files, official_folder
 from halo_forge.runs.outputs import Outputs, result_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore, Scope
@@ -105,8 +105,7 @@ def _write_swe_bench_files(
 ) -> None:
     folder = official_folder(store.files.result)
     instances = instance_ids(problems.problems)
-    model = result.setting("model", MODEL_KEY) or result.model or "unknown"
-    for name, content in official_files(instances, store.read_judged(), model, model_names).items():
+    for name, content in official_files(instances, store.read_judged(), result.model or "unknown", model_names).items():
         write_file(folder / name, content)
 
 

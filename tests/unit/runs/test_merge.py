@@ -446,3 +446,15 @@ def test_unscored_samples_that_a_resumed_shard_has_removed_get_advice_for_the_sh
     Path("parts/1.samples.jsonl").write_text("")
     assert merged(events=(events := Events())).missing == 1
     assert events.notes[-1].endswith("run the command of that shard again, and merge again")
+
+
+def test_a_shard_without_its_predictions_keeps_the_name_of_its_own_model(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_lines("s.jsonl", [{"task_id": "a", "solution": ""}])
+    run_shards(samples_file="s.jsonl")
+    for path, name in zip(PARTS, "AB", strict=True):
+        edit(path, "run", "model", "model_name_or_path", to=name)
+    write_lines("parts/1.swe-bench/predictions.jsonl", [{"instance_id": "a"}])
+    names = {}
+    monkeypatch.setattr("halo_forge.runs.merge.deliver", lambda result, *_, **keys: names.update(keys) or result)
+    merged()
+    assert names["model_names"] == {"a": "A", "b": "B"}

@@ -64,7 +64,7 @@ def test_a_run_on_swe_bench_also_gets_the_official_files() -> None:
         for model, names, expected in [
             ({}, None, "unknown"),
             ({"name": "m"}, None, "m"),
-            ({"name": "m", MODEL_KEY: "said"}, None, "said"),
+            ({"name": "m", MODEL_KEY: "said"}, {"another instance": "said"}, "m"),
             ({"name": "m", MODEL_KEY: "said"}, {name: "own"}, "own"),
         ]:
             result = summarize(problems, store.read_judged(), (1,), {"model": model}, 1)
