@@ -174,6 +174,8 @@ class Summary:
 
     def __init__(self, problems: Sequence[ProblemFacts], earlier_times: Iterable[Times] = ()) -> None:
         self.symptoms = Symptoms()  # the signs of trouble in the samples so far
+        self.has_all_times = True  # otherwise there are no times, because those of some samples would mislead
+        self._timed_phases: set[tuple[bool, bool]] = set()
         self._tallies = {problem.id: _Tally(problem) for problem in problems}
         self._totals = Totals()
         self._failures = FailureReasons()
@@ -191,6 +193,8 @@ class Summary:
         if judged.verdict.outcome is Outcome.JUDGE_ERROR:
             self._episodes.not_started += judged.sample.episode is None
             return
+        self._timed_phases.add((judged.times.generated_at is not None, judged.times.judged_at is not None))
+        self.has_all_times &= len(self._timed_phases) == 1
         self._failures.add(problem, judged.sample, judged.verdict)
         if judged.sample.episode is not None:
             self._episodes.add(judged.sample.episode, passed=judged.verdict.passed)
@@ -208,6 +212,9 @@ class Summary:
     ) -> Result:
         """The result without caveats. `summarize` documents the arguments."""
         tallies, totals, symptoms, spans = list(self._tallies.values()), self._totals, self.symptoms, self._spans
+        judging = self._judging
+        if not self.has_all_times:
+            spans, judging, measured, load_s = phase_spans(()), JudgingTime(), (), None
         scored = [tally for tally in tallies if tally.n]
         counts = [(tally.n, tally.passed) for tally in scored]
         problems = {tally.problem.id: tally.count() for tally in scored}
@@ -234,7 +241,7 @@ class Summary:
             by_category=_by_category(scored),
             timing=Timing(
                 generation_time=spans.generation_s,
-                verification_time=self._judging.seconds,
+                verification_time=judging.seconds,
                 verification_span=spans.judging_s,
                 load_time=load_s,
             ),

@@ -32,7 +32,7 @@ from halo_forge.store.identity import earlier_times, read_identity
 from halo_forge.store.lines import decode_as, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.resume import peek
-from halo_forge.types import CustomTest, Feedback, JSONObject, Problem, SamplingOverrides
+from halo_forge.types import CustomTest, Feedback, JSONObject, Problem, SampleKey, SamplingOverrides
 from halo_forge.types.project import Project, Tree
 
 # A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
@@ -114,13 +114,19 @@ class RunWatch:
     def _start(self) -> None:
         self._stamp = stamp_of(self.files.pending)  # a new session, which may request other samples, changes it
         identity = read_identity(self.files) or {}
-        self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
+        pending = read_pending(self.files.pending)
+        self._pending, self._knows_tests = pending or _from_identity(identity, self.files), pending is not None
         lines = intact_lines(self.files.problems, partial(decode_as, StoredProblem))
         stored = {problem.id: problem for problem in lines}
         self._problems = {facts.id: _bare_problem(facts, stored.get(facts.id)) for facts in self._pending.problems}
         self._summary = Summary(self._pending.problems, earlier_times(identity))
-        scope = Scope(self._problems, self._pending.run.get("samples"))
-        self.store = StoreFollower(self.files, scope.has)
+        self._scope = Scope(self._problems, self._pending.run.get("samples"))
+        self.store = StoreFollower(self.files, self._covers)
+
+    def _covers(self, key: SampleKey) -> bool:
+        is_covered = self._scope.has(key)
+        self._summary.has_all_times &= is_covered  # as in a result file, a part of a run has no times
+        return is_covered
 
     def read_new(self) -> Iterator[Restart | JudgedSample]:
         """Yield each sample that was judged since the last call. `store.judged` has its offset."""
@@ -153,7 +159,7 @@ class RunWatch:
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         result = result.model_copy(update={"unfinished": progress})
-        if self._stamp is None:  # only the pending file says which problems have tests
+        if not self._knows_tests:  # only the pending file says which problems have tests
             result = result.model_copy(update={"judged_by": None})
         no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
         result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))

@@ -171,8 +171,17 @@ def test_a_stopped_run_of_an_earlier_release_has_no_total(store: RunStore) -> No
 def test_a_run_without_its_pending_file_does_not_claim_to_have_tests(store: RunStore) -> None:
     judge(store, sample(0))
     assert read_unfinished(store.files).judged_by == "tests"
+    store.files.pending.write_text("{")
+    assert read_unfinished(store.files).judged_by is None
     store.files.pending.unlink()
     assert read_unfinished(store.files).judged_by is None
+
+
+def test_a_part_of_the_stored_samples_has_no_times(store: RunStore) -> None:
+    judge(store, sample(0))
+    assert read_unfinished(store.files).timing.verification_time is not None
+    judge(store, sample(7))  # of an earlier session that asked for more
+    assert read_unfinished(store.files).timing.verification_time is None
 
 
 def test_a_run_that_lists_no_problems_counts_all_waiting_samples() -> None:

@@ -202,8 +202,8 @@ def test_shards_whose_servers_got_different_prompts_are_refused() -> None:
 def test_the_merged_result_has_no_times_if_one_shard_has_none() -> None:
     run(shard="1/2", output=PARTS[0], samples=3)
     assert [part.timing.generation_time is None for part in run_shards()] == [True, False]
-    result = merged()
-    assert (result.timing.generation_time, result.tokens.per_second) == (None, None)
+    for result in (merged(output="r.json"), run(samples=3)[0]):  # also after it is extended
+        assert (result.timing.generation_time, result.tokens.per_second) == (None, None)
 
 
 def test_the_energy_of_a_stopped_extension_does_not_count_for_the_earlier_samples() -> None:
