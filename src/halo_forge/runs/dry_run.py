@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
-from halo_forge.problems.samples import count_samples
 from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
@@ -54,7 +53,7 @@ def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, jud
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
     source = FromFile(spec, chosen, listener, cancel)
-    counts = count_samples(str(spec.samples_file), chosen.selection)
+    counts = source.counts()
     with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=counts) as judging:
         check_outputs(spec, source.output, chosen)
         resumption = source.resumption({**source.settings(), **judging.identity()}, judging.problems)

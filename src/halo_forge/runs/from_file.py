@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 from itertools import islice
@@ -14,7 +15,7 @@ from halo_forge._util.files import stem
 from halo_forge.errors import SampleFileError
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet, inferred_languages
-from halo_forge.problems.samples import count_samples, raw_samples, read_samples
+from halo_forge.problems.samples import RawSample, count_samples, raw_samples, read_samples
 from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.identity import stored_settings
@@ -78,16 +79,20 @@ class FromFile:
 
     def _count_of_last_session(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
+        if self._has_old_format or ".json" in Path(self._name).suffixes:  # a list may depend on the set's order
+            return None
         match self._stored_file:
             case {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}:
-                return None if self._has_old_format else CountedSamples.counted_before(self._path, sha256, total)
+                return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
     def answered(self) -> set[str] | None:
         """The ids of the problems with a sample. ``None`` if the set has no projects, to save reading a huge file."""
-        if not any(problem.is_tree for problem in self._problems.problems):
-            return None
-        return set(count_samples(self._path, self._problems)) if self.total else set()
+        return set(self.counts()) if any(problem.is_tree for problem in self._problems.problems) else None
+
+    def counts(self) -> Counter[str]:
+        """The number of samples of each problem, also of other shards. This reads the whole file."""
+        return count_samples(self._path, self._selection)
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that identifies the samples file."""
@@ -134,17 +139,25 @@ class FromFile:
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
         store.ensure_writable()
-        yield RemainingWork(self._unjudged_samples(store, counts.total - counts.already_judged), generate=None)
-        if self._counted_samples.has_grown():
-            self._listener(Note(f"note: {self._path} grew meanwhile; the added samples were not judged"))
-
-    def _unjudged_samples(self, store: RunStore, remaining: int) -> Iterator[GeneratedSample]:
+        samples = read_samples(self._path, self._selection, store.judged_keys)
+        backlog = (GeneratedSample(sample, Times()) for sample in samples if self.scope.has(sample.key))
         try:
-            for sample in islice(read_samples(self._path, self._problems, store.judged_keys), remaining):
-                yield GeneratedSample(sample, Times())
-        except SampleFileError:
-            self._counted_samples.has_grown()  # raises a better error if a change of the file is the cause
+            yield RemainingWork(islice(backlog, counts.total - counts.already_judged), generate=None)
+        finally:  # a change of the file may also be the cause of an error
+            self._check_unchanged(store)
+
+    def _check_unchanged(self, store: RunStore) -> None:
+        try:
+            if self._counted_samples.has_grown():
+                self._listener(Note(f"note: {self._path} grew meanwhile; the added samples were not judged"))
+        except SampleFileError:  # drop the problems' hash, so that the next session compares the samples
+            store.update_identity({**store.identity, "samples_file": self.settings()["samples_file"]})
             raise
+
+    def _raw_samples(self) -> Iterator[RawSample]:
+        """The counted samples. A shard reads with the whole selection, because a file may name problems by position."""
+        samples = raw_samples(self._path, self._selection)
+        return islice((raw for raw in samples if self.scope.has(raw.sample.key)), self.total)
 
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""
@@ -159,12 +172,12 @@ class FromFile:
         if not any(problem.is_tree for problem in self._problems.problems):
             return {}
         names: dict[str, object] = {}
-        for raw in islice(raw_samples(self._path, self._problems), self.total):
+        for raw in self._raw_samples():
             names.setdefault(raw.sample.problem_id, raw.record.get(MODEL_KEY))
         return {problem: name for problem, name in names.items() if isinstance(name, str) and name}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """The lines of ``--results-jsonl``: the samples in the order of their file, each with its outcome."""
         verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in store.read_judged()}
-        for raw in islice(raw_samples(self._path, self._problems), self.total):
+        for raw in self._raw_samples():
             yield {**raw.record, **verdicts[raw.sample.key]}

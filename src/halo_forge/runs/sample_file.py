@@ -5,7 +5,7 @@ and hash are therefore recorded with the count, and checked again when everythin
 time, and only the counted samples are judged. A folder must not change.
 
 When a run is resumed and the file still has the same hash, it is not counted again. If the hash differs, every sample
-that has a verdict must still be in the file. An unscored one may be replaced.
+of the selected problems that has a verdict must still be in the file. An unscored one may be replaced.
 """
 
 from __future__ import annotations

@@ -319,3 +319,31 @@ def test_a_problem_that_the_set_has_lost_is_no_change_of_the_samples() -> None:
     run(samples_file="s.jsonl", limit=1)
     write_problems("a")
     assert refusal(run, samples_file="s.jsonl").startswith("s.jsonl:1: p has no problem 'b'")
+
+
+def test_a_shard_reads_a_list_of_generations_that_covers_the_selection() -> None:
+    write_problems("abc")
+    Path("g.json").write_text('[["echo no"], ["echo ok"]]')
+    assert passes(run(samples_file="g.json", limit=2, shard="2/2", results_jsonl=True)[0]) == {"b": (1, 1)}
+    assert [line["task_id"] for line in read_lines("g-2-of-2_results.jsonl")] == ["b"]
+
+
+def test_a_list_of_generations_has_changed_if_the_set_has_another_order() -> None:
+    Path("g.json").write_text('[["echo no"], ["echo ok"]]')
+    Path("ids").write_text("a")
+    run(samples_file="g.json", only="ids")
+    write_problems("ba")
+    assert refusal(run, samples_file="g.json", only="ids") == other_run("samples_file: sample 0 of 'a' has changed")
+
+
+def test_verdicts_of_a_changed_file_do_not_count_when_it_is_restored(monkeypatch: pytest.MonkeyPatch) -> None:
+    changed = [sample | {"solution": WRONG} for sample in SAMPLES]
+    with monkeypatch.context() as patch:
+        patch.setattr(RunStore, "ensure_writable", lambda store: write_lines("s.jsonl", changed))
+        assert refusal(run, samples_file="s.jsonl") == CHANGED
+    write_lines("s.jsonl", SAMPLES)
+    assert refusal(run, samples_file="s.jsonl") == other_run("samples_file: sample 0 of 'b' has changed")
+
+
+def test_a_dry_run_reads_the_same_path_as_the_run() -> None:
+    assert plan(samples_file="s.jsonl/").runs[0].samples == 3
