@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import threading
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -12,7 +13,7 @@ from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
-from halo_forge.errors import SampleFileError
+from halo_forge.errors import SampleFileError, StoreError
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.samples import RawSample, count_samples, raw_samples, read_samples
@@ -33,25 +34,24 @@ from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
 
-_SAMPLES_SUFFIX = ".samples.jsonl"
+_SAMPLES_OF_RUN = re.compile(r"(?P<run>.*)\.samples\.jsonl(?P<backup>(\.old-\d+)?)(\.gz)?")
 
 
-def _model_of_run(samples: Path) -> str | None:
+def _model_of_run(samples: str) -> str | None:
     """The name of the model, if `samples` is the file of a run whose result or settings are in the same folder."""
-    if not samples.name.endswith(_SAMPLES_SUFFIX):
+    if (parts := _SAMPLES_OF_RUN.fullmatch(samples)) is None:
         return None
-    for suffix in (".json", "", ".run.json"):  # a result such as v1.5 has no .json
-        sibling = Path(str(samples).removesuffix(_SAMPLES_SUFFIX) + suffix)
+    for suffix in (".json", "", ".pending.jsonl", ".run.json"):  # a result such as v1.5 has no .json
         with contextlib.suppress(OSError, ValueError):
-            match read_document(sibling):
+            match read_document(Path(parts["run"] + suffix + parts["backup"])):
                 case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:
                     return name
     return None
 
 
 def _is_run_of(result: Path, samples_name: str) -> bool:
-    with contextlib.suppress(OSError, ValueError):
-        return as_object(read_document(RunFiles.of(result).run).get("samples_file")).get("name") == samples_name
+    with contextlib.suppress(StoreError):
+        return as_object(started_run(RunFiles.of(result)).get("samples_file")).get("name") == samples_name
     return False
 
 
@@ -161,7 +161,7 @@ class FromFile:
 
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""
-        described = {"name": _model_of_run(Path(self._path)) or self._name}
+        described = {"name": _model_of_run(self._path) or _model_of_run(os.path.realpath(self._path)) or self._name}
         if predicted_by := next(iter(self.model_names.values()), None):
             described[MODEL_KEY] = predicted_by
         return described

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import os
 import threading
@@ -187,12 +188,22 @@ def test_samples_that_are_added_while_the_file_is_judged_are_left_for_later() ->
     assert events.notes == ["note: s.jsonl grew meanwhile; the added samples were not judged"]
 
 
-@pytest.mark.parametrize("kept", ["r.json", "r", "r.run.json"])
+@pytest.mark.parametrize("kept", ["r.json", "r", "r.pending.jsonl", "r.run.json"])
 def test_the_samples_of_a_run_keep_the_name_of_its_model(kept: str) -> None:
     model = {"model": {"name": "mine"}}
     write_lines(kept, [model if kept == "r.run.json" else {"run": model}])
     write_lines("r.samples.jsonl", SAMPLES[:1])
     assert run(samples_file="r.samples.jsonl", output="again.json")[0].model == "mine"
+
+
+def test_a_link_a_backup_and_a_compressed_copy_of_samples_keep_the_name_of_their_model() -> None:
+    for backup, name in (("", "new"), (".old-1", "old")):
+        write_lines(f"r.json{backup}", [{"run": {"model": {"name": name}}}])
+        write_lines(f"r.samples.jsonl{backup}", SAMPLES[:1])
+    Path("latest.jsonl").symlink_to("r.samples.jsonl")
+    Path("r.samples.jsonl.gz").write_bytes(gzip.compress(Path("r.samples.jsonl").read_bytes()))
+    files = ("latest.jsonl", "r.samples.jsonl.gz", "r.samples.jsonl.old-1")
+    assert [run(samples_file=file, output="again.json")[0].model for file in files] == ["new", "new", "old"]
 
 
 def test_a_file_of_samples_may_have_nothing_before_its_extension() -> None:
