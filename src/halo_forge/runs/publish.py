@@ -44,7 +44,7 @@ def mark_unfinished(
     store: RunStore, problems: ProblemSet, run: JSONObject, requested_samples: int, spec: RunSpec
 ) -> None:
     """Store what `benchmark report` needs to show the run before it has a result."""
-    if not store.files.result.exists():  # an existing result keeps its problems file until it is replaced
+    if spec.rejudge or not store.files.result.exists():  # an earlier result keeps its problems with its verdicts
         store.write_problems(map(to_stored, problems.problems))
     facts = tuple(map(ProblemFacts.of, problems.problems))
     metrics = tuple(spec.metrics)

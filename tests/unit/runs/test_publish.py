@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.errors import Cancelled
 from halo_forge.problems import load_problems
 from halo_forge.results.schema import LaterTry
 from halo_forge.results.summary import summarize
@@ -90,3 +91,15 @@ def test_a_report_or_a_tracker_that_fails_is_only_a_note() -> None:
 def test_the_report_goes_into_a_folder_that_only_the_run_creates() -> None:
     assert run(output="new/r.json", html="new", samples=1)[1].notes[-1] == "report   new/r.html"
     assert Path("new/r.html").is_file()
+
+
+def test_a_stopped_rejudging_shows_the_new_tests(monkeypatch: pytest.MonkeyPatch) -> None:
+    def stop(*arguments: object) -> None:
+        raise Cancelled
+
+    run(samples=1)
+    write_lines("p.jsonl", [problem("a", cases=[{"expected_output": "changed"}]), problem("b")])
+    monkeypatch.setattr(RunStore, "write_result", stop)
+    with pytest.raises(Cancelled):
+        run(samples=1, rejudge=True)
+    assert "changed" in Path("r.problems.jsonl").read_text()
