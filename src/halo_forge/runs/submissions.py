@@ -53,20 +53,22 @@ class SubmissionJudge:
         """Judge a submission. Its verdict is that of the first case that fails."""
         if submission.language is None:
             return JudgedSubmission(submission, skipped="in another language, or in several files")
-        with self._lock:
-            if skip_reason := self._prepare_once(submission.language):
-                return JudgedSubmission(submission, skipped=skip_reason)
+        if isinstance(skip_reason := self.tools(submission.language), str):
+            return JudgedSubmission(submission, skipped=skip_reason)
         preamble = problem.preamble if submission.language is problem.language else None
         adapted = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
         verdict = judge(self._verifier, adapted, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
         return JudgedSubmission(submission, verdict)
 
-    def _prepare_language(self, language: Language) -> str:
-        """Returns why the language can't be judged; empty if it can."""
+    def tools(self, language: Language) -> dict[str, str] | str:
+        """The versions of the tools that judge a language, or why it can't be judged."""
+        with self._lock:
+            return self._prepare_once(language)
+
+    def _prepare_language(self, language: Language) -> dict[str, str] | str:
         if language not in self._verifier.languages:
             return f"in {language.info.title}, which --verifier {self._verifier.name} does not judge"
         try:
-            self._verifier.prepare(frozenset({language}))
+            return dict(self._verifier.prepare(frozenset({language})))
         except ToolchainError as error:
             return f"in {language.info.title}: {error}"
-        return ""

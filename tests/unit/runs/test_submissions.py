@@ -23,10 +23,11 @@ class Toolchains:
     def __init__(self) -> None:
         self.prepared: list[frozenset[Language]] = []
 
-    def prepare(self, languages: frozenset[Language]) -> None:
+    def prepare(self, languages: frozenset[Language]) -> dict[str, str]:
         self.prepared.append(languages)
         if Language.GO in languages:
             raise ToolchainError("go is missing")
+        return {"some": "1.0"}
 
 
 def test_a_submission_is_judged_in_its_own_language_if_that_is_possible(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -80,7 +80,7 @@ class Auditor:
     def __init__(self, verifier: Verifier, limits: Limits, *, with_mutants: bool) -> None:
         self._verifier = verifier
         self._limits = limits
-        self._submissions = SubmissionJudge(verifier)
+        self.submissions = SubmissionJudge(verifier)
         self._with_mutants = with_mutants
 
     def audit(self, problem: Problem) -> ProblemAudit:
@@ -143,7 +143,7 @@ class Auditor:
 
     def _check_submissions(self, problem: Problem, audit: ProblemAudit) -> None:
         for submission in problem.submissions:
-            judged = self._submissions.judge(problem, submission)
+            judged = self.submissions.judge(problem, submission)
             if judged.verdict is None:
                 audit.submissions_skipped.append(judged.skipped)
             elif judged.agrees:
@@ -188,7 +188,7 @@ class Auditor:
 
     def _program_passes(self, problem: Problem, source: str) -> bool:
         """Whether a Python program passes the cases of a problem in any language."""
-        return self._submissions.judge(problem, Submission("", Language.PYTHON, source, (Outcome.ACCEPTED,))).agrees
+        return self.submissions.judge(problem, Submission("", Language.PYTHON, source, (Outcome.ACCEPTED,))).agrees
 
     def _answer_passes(self, problem: Problem, source: str) -> bool:
         return self._verdict(problem, source).passed

@@ -93,7 +93,7 @@ def audit_set(
                 files.back_up()
             stored_audits = {audit.id: audit for audit in intact_lines(files.lines, _decode)}
             journal = stack.enter_context(closing(disk.Appender(files.lines)))
-        keys = {problem.id: _cache_key(problem, settings) for problem in problems}
+        keys = {problem.id: _cache_key(problem, settings, auditor) for problem in problems}
         audits_by_id = {
             name: audit
             for name, audit in stored_audits.items()
@@ -141,9 +141,11 @@ def _id_list(audits: Sequence[ProblemAudit]) -> bytes:
     return "".join(f"{name}\n" for name in ids_worth_keeping(audits)).encode(errors="replace")
 
 
-def _cache_key(problem: Problem, settings: str) -> str:
+def _cache_key(problem: Problem, settings: str, auditor: Auditor) -> str:
     submissions = [(item.name, item.language, item.source, item.expected) for item in problem.submissions]
-    inputs = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions])
+    other_languages = sorted({item.language or problem.language for item in problem.submissions} - {problem.language})
+    tools = map(auditor.submissions.tools, other_languages)  # `settings` has only those of the problems' languages
+    inputs = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions, *tools])
     return hashlib.sha256(inputs.encode()).hexdigest()[:16]
 
 
