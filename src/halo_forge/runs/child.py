@@ -9,10 +9,12 @@ from __future__ import annotations
 import contextlib
 import logging
 import queue
+import re
 import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Iterable
 from functools import partial
 from multiprocessing.connection import Connection
 from pkgutil import resolve_name
@@ -22,11 +24,13 @@ from halo_forge._util.remote import ParentConnection, start_connected, to_pickla
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
+from halo_forge.runs.fields import Settings
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types.events import Event, Listener, Note
 
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
 _END_TIMEOUT_S = 10.0  # how long the process may take to exit after its last message
+_OWN_DESCRIPTOR = re.compile(r"/dev/stdin|/(dev|proc/self)/fd/\d+")  # the child has other files at these paths
 # Chat messages for the caller's model function. The caller replies with a text, or with ``None`` to stop the run.
 _ChatMessages = list[dict[str, str]]
 _End = tuple[Any, HaloForgeError | None]  # the child's last message: what the task returned, and its error
@@ -40,9 +44,16 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
 
 def picklable(spec: RunSpec) -> RunSpec:
     """`spec` with the placeholder `str` for a model that is a function, because not every function can be pickled."""
-    if pipe := next((path for path in spec.inputs if path.startswith("/dev/fd/")), None):
-        raise UserError(f"{pipe} can't be read by the process that performs the run; give a regular file")
+    _refuse_descriptors(spec.inputs)
     return spec.model_copy(update={"model": str}) if callable(spec.model) else spec
+
+
+def _refuse_descriptors(values: Iterable[object]) -> None:
+    for value in values:
+        if isinstance(value, list | tuple):
+            _refuse_descriptors(value)
+        elif isinstance(value, str) and _OWN_DESCRIPTOR.fullmatch(value):
+            raise UserError(f"{value} can't be read by the process that performs the run; give a regular file")
 
 
 def call_in_child(task: str, argument: object, listener: Listener, cancel: threading.Event) -> Any:
@@ -59,12 +70,16 @@ def call_in_child(task: str, argument: object, listener: Listener, cancel: threa
     """
     require_linux()
     function = argument.model if isinstance(argument, RunSpec) and callable(argument.model) else None
+    if isinstance(argument, RunSpec):
+        argument = picklable(argument)
+    elif isinstance(argument, Settings):
+        _refuse_descriptors(value for name, value in argument if name not in ("output", "html"))
     child, connection = start_connected("halo_forge.runs.child", task)
     process = child.process
     with connection, child:
         # An interrupt here kills the child: it has no work yet, and would wait for the rest of the message for ever.
         with contextlib.suppress(OSError):  # the child has already exited; `_listen` detects that
-            connection.send(picklable(argument) if isinstance(argument, RunSpec) else argument)
+            connection.send(argument)
         try:
             end = _listen(connection, process, listener, function, cancel)
             with contextlib.suppress(subprocess.TimeoutExpired):

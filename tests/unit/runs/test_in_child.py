@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.runs.child import _killed_error, call_in_child, execute_in_child
+from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.types.events import Event, Finished, Progress
 from support.running import NO_CODE, RIGHT, Events, passes, spec
 
@@ -22,9 +23,11 @@ def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() ->
     assert (passes(result), events.of(Finished)) == ({"a": (1, 1), "b": (1, 0)}, [Finished(result)])
 
 
-def test_a_pipe_that_the_child_cannot_read_is_not_called_missing() -> None:
-    with pytest.raises(UserError, match="/dev/fd/63 can't be read by the process"):
-        execute_in_child(spec(prompts="/dev/fd/63"), Events(), threading.Event())
+@pytest.mark.parametrize("pipe", ["/dev/fd/63", "/proc/self/fd/11", "/dev/stdin"])
+def test_a_pipe_that_the_child_cannot_read_is_not_called_missing(pipe: str) -> None:
+    for settings in (spec(prompts=pipe), ExportSpec(sources=[pipe], output="x.jsonl")):
+        with pytest.raises(UserError, match=f"{pipe} can't be read by the process"):
+            call_in_child("never:started", settings, Events(), threading.Event())
 
 
 def test_the_advice_for_a_killed_process_fits_every_task() -> None:
