@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from halo_forge.errors import UserError
+from halo_forge.problems.registry import SET_FILE
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.agent.config import DEFAULT_MAX_STEPS, AgentConfig, default_agent_config
 from halo_forge.solvers.agent.solver import AgentSolver
@@ -25,8 +26,9 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
 
     program = read_program(str(spec.agent_program))
     output = "results" if spec.output in (None, "-") else spec.output
-    is_path = isinstance(spec.prompts, str) and os.path.exists(spec.prompts)  # not rows, or the name of a set
-    installation = find_installation(program, [str(spec.prompts), str(output)] if is_path else [str(output)])
+    # The file of a set's folder may be a link to another place.
+    problem_files = [spec.prompts, os.path.join(spec.prompts, SET_FILE)] if isinstance(spec.prompts, str) else []
+    installation = find_installation(program, [*filter(os.path.exists, problem_files), str(output)])
     max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
     settings = AgentSettings(
         AgentFormat.TOOLS, max_steps, program.digest, program=program.name, program_version=installation.version
@@ -41,6 +43,8 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
     config = _config(spec)
     if "temperature" in spec.chosen_sampling():  # the user's temperature overrides the configuration's
         config = replace(config, temperature=None)
+    if spec.max_steps is not None:  # a template may tell the model its limit
+        config = replace(config, variables={**config.variables, "step_limit": spec.max_steps})
     settings = _agent_settings(spec, config)
     for note in _notes(spec, config):
         listener(Note(f"note: --agent-config: {note}"))

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from itertools import pairwise
 from pathlib import Path
 
@@ -159,7 +159,8 @@ class Workload:
         prices, agent = self.spec.prices, self.agent
         written = prompt_tokens if prices and (prices.cache_write or 0) > prices.prompt else None  # the worst case
         bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens, cache_write=written))]
-        if agent is not None and agent.max_cost is not None and not callable(self.spec.model):
+        is_billed = prices is not None and any(astuple(prices)) and not callable(self.spec.model)
+        if agent is not None and agent.max_cost is not None and is_billed:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)
 

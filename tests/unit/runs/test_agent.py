@@ -14,6 +14,7 @@ from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT, 
 from halo_forge.models.base import Capabilities
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import episodes, step_limit
+from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.execute import execute
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.solvers.base import AgentSettings
@@ -138,6 +139,23 @@ def test_a_price_for_the_cache_alone_makes_a_cost_limit_work(price: str) -> None
     assert settings_of(agent_config="c.yaml", price_in=0, price_out=0, temperature=1, **{price: 1})[1] == []
 
 
+@pytest.mark.parametrize(("max_steps", "told"), [(None, 3), (1, 1)])
+def test_a_template_names_the_step_limit_that_applies(max_steps: int | None, told: int) -> None:
+    write_config(step_limit=3, system_template="{{step_limit}} steps")
+    solver = agent_solver(spec(agent_config="c.yaml", max_steps=max_steps), Events())
+    assert solver is not None
+    assert solver.config.first_messages("task", "/", None)[0] == f"{told} steps"
+
+
+@pytest.mark.parametrize(("price", "cost"), [(0, None), (1, 8)])
+def test_a_cost_limit_is_no_cost_if_tokens_are_free(
+    monkeypatch: pytest.MonkeyPatch, price: int, cost: int | None
+) -> None:
+    FakeEngine().install(monkeypatch)
+    write_config(cost_limit=2, action_regex="(.*)")
+    assert plan(agent_config="c.yaml", price_in=price, price_out=price).runs[0].cost == cost
+
+
 def test_no_format_is_advised_that_a_configuration_would_refuse() -> None:
     write_config(step_limit=3)
     message = refusal(plan, agent_config="c.yaml", model=str)
@@ -172,7 +190,10 @@ def test_an_agent_program_is_identified_and_must_not_see_the_tests(
         AgentFormat.TOOLS, max_steps or 100, program.digest, program=program.name, program_version="1.2"
     )
     settings_of(agent_program="opencode", prompts="humaneval", output=output)
-    assert calls == [(program, ["p.jsonl", hidden]), (program, [hidden])]
+    write_lines("set/problems.jsonl", [])
+    settings_of(agent_program="opencode", prompts="set", output=output)
+    secrets = (["p.jsonl", hidden], [hidden], ["set", "set/problems.jsonl", hidden])
+    assert calls == [(program, paths) for paths in secrets]
 
 
 @pytest.mark.parametrize(
