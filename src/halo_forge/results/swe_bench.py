@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -25,6 +26,8 @@ _LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of log
 # The instances that a report lists under these keys have failed, unless it also lists them as resolved.
 _GRADER_ID_KEYS: tuple[str, ...] = ("completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
+_OFFICIAL_ID = re.compile(r".+__.+-\d+")  # such as django__django-11099
+_ID_START = re.compile(r".+?__[^-.]*|.+(?=-)|.*")  # up to the first word of the repository, or else to the last dash
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
 
 
@@ -129,18 +132,29 @@ def read_report(data: JSONObject, source: Source) -> Result:
 def read_logs(folder: str) -> Result | None:
     """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
     verdicts = {}
-    for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):  # such as django__django-11099/report.json
-        source = Source(str(file), ResultFileError)
-        with open_file(str(file), source) as stream:
-            data = parse_object(read_text(stream, source), source)
-        if is_report(data) or data.keys().isdisjoint((file.parent.name, "resolved")):  # in a folder "org__model"
-            continue
-        report = data.get(file.parent.name, data)  # {"INSTANCE": {"resolved": …}}, or only the inner object
-        if not isinstance(report, dict) or not isinstance(report.get("resolved"), bool):
-            raise source.invalid("'resolved' must be true or false; name the folder of the grader's logs")
-        verdicts[file.parent.name] = report["resolved"]
+    for file in sorted(Path(folder).glob(f"*/{REPORT}")):
+        try:
+            if (is_resolved := _read_log(file)) is not None:
+                verdicts[file.parent.name] = is_resolved
+        except ResultFileError:
+            if _OFFICIAL_ID.fullmatch(file.parent.name):  # otherwise the file may be another tool's
+                raise
     # The grader writes no report for an empty patch, or for one that can't be applied.
     return _result(folder, verdicts, _LISTS_RESOLVED) if verdicts else None
+
+
+def _read_log(file: Path) -> bool | None:
+    """Whether the instance that its folder names is resolved; ``None`` for another kind of report."""
+    instance, source = file.parent.name, Source(str(file), ResultFileError)
+    with open_file(str(file), source) as stream:
+        data = parse_object(read_text(stream, source), source)
+    is_inner_object = "resolved" in data and "__" in instance  # of {"INSTANCE": {"resolved": …}}
+    if is_report(data) or not (instance in data or is_inner_object):
+        return None
+    match data.get(instance, data):
+        case {"resolved": bool(is_resolved)}:
+            return is_resolved
+    raise source.invalid("'resolved' must be true or false; name the folder of the grader's logs")
 
 
 def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
@@ -178,7 +192,7 @@ def _narrowed(report: Result, others: Sequence[Mapping[str, ProblemCount]], note
 
 def _repositories(instances: Iterable[str]) -> set[str]:
     """The repositories of some instances: ``django__django`` for the id ``django__django-11099``."""
-    return {name.rpartition("-")[0] for name in instances}
+    return {_ID_START.findall(name)[0] for name in instances}
 
 
 def _result(

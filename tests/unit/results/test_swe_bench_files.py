@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -69,9 +70,10 @@ def test_a_leaderboard_entry_is_narrowed_to_a_report_of_the_grader(tmp_path: Pat
     assert load_results([totals]).notes == []
 
 
-def test_a_folder_of_logs_that_is_named_twice_is_read_once(tmp_path: Path) -> None:
-    (tmp_path / "a__b-1").mkdir()
-    (tmp_path / "a__b-1" / REPORT).write_text('{"a__b-1": {"resolved": true}}')
+@pytest.mark.parametrize("instance", ["a__b-1", "shop-1"])
+def test_a_folder_of_logs_that_is_named_twice_is_read_once(tmp_path: Path, instance: str) -> None:
+    (tmp_path / instance).mkdir()
+    (tmp_path / instance / REPORT).write_text(json.dumps({instance: {"resolved": True}}))
     assert len(load_results([tmp_path, f"{tmp_path}/"]).results) == 1
 
 
@@ -87,8 +89,8 @@ def test_a_result_that_is_named_like_a_log_of_the_grader_is_read_as_a_result(tmp
     assert [result.total for result in load_results([tmp_path]).results] == [1]
 
 
-@pytest.mark.parametrize("content", [{"kind": "halo-forge comparison"}, {"resolved": ["a__b-1"]}, {"tests": 3}])
-def test_another_report_in_the_folder_of_a_model_is_no_log(tmp_path: Path, content: dict[str, object]) -> None:
+@pytest.mark.parametrize("content", [{"kind": "halo-forge comparison"}, {"resolved": ["a__b-1"]}, {"tests": 3}, []])
+def test_another_report_in_the_folder_of_a_model_is_no_log(tmp_path: Path, content: object) -> None:
     (tmp_path / "org__model").mkdir()
     write_result(tmp_path / "org__model" / "x.json", [(2, 1)])
     (tmp_path / "org__model" / REPORT).write_text(json.dumps(content))
@@ -104,3 +106,16 @@ def test_a_leaderboard_entry_does_not_fail_the_problems_of_another_benchmark(tmp
     assert (entry.solved, entry.total) == (1, 2)
     with pytest.raises(ResultFileError, match="a report of SWE-bench that has none of the repositories"):
         load_results([other, tmp_path / "entry.json"])
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "is_related"),
+    [("HumanEval/0", "a__b.1fd5.rename", False), ("a__b-1fd5-v2", "a__b-77c0-v2", True), ("shop-1", "shop-2", True)],
+)
+def test_the_repository_is_found_in_ids_of_other_forms(
+    tmp_path: Path, ours: str, theirs: str, is_related: bool
+) -> None:
+    (tmp_path / "entry.json").write_text(json.dumps({"resolved": [theirs]}))
+    own = write_result(tmp_path / "own.json", [(1, 1)], problems={ours: {"n": 1, "c": 1}})
+    with nullcontext() if is_related else pytest.raises(ResultFileError, match="none of the repositories"):
+        load_results([own, tmp_path / "entry.json"])
