@@ -22,6 +22,7 @@ from halo_forge.errors import Cancelled, UserError
 from halo_forge.problems import load_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.runs.submissions import SubmissionJudge
 from halo_forge.types import Case, Language, Outcome, Problem, SampleForm, Submission, Verdict
 from halo_forge.types.events import Counted, Event
 
@@ -146,7 +147,9 @@ def test_a_reference_that_is_nearly_right_shows_it_too(printed: str, says: str |
     assert found is None if says is None else says in str(found)
 
 
-def test_an_audit_goes_on_and_repeats_only_what_changed(judging: Judging, tmp_path: Path) -> None:
+def test_an_audit_goes_on_and_repeats_only_what_changed(
+    judging: Judging, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     files = AuditFiles.at(tmp_path / "keep.txt")
 
     class CancelAfterOneAudit(threading.Event):
@@ -170,6 +173,11 @@ def test_an_audit_goes_on_and_repeats_only_what_changed(judging: Judging, tmp_pa
     assert files.ids.read_text() == "sign\n"
     assert already(SIGN, fresh=True) == 0
     assert already(SIGN, with_mutants=True) == 0
+
+    in_php = replace(SIGN, submissions=(Submission("it.php", Language.PHP, "", WRONG),))
+    for reason, kept in (("no php", 0), ("no php", 1), ("a broken php", 0)):
+        monkeypatch.setattr(SubmissionJudge, "tools", lambda *_, reason=reason: reason)
+        assert already(in_php) == kept
 
 
 def test_the_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
