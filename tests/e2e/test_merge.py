@@ -63,6 +63,7 @@ def test_a_second_merge_takes_the_verdicts_of_now(judged: CommandLine) -> None:
     assert judged.json("twice.json")["outcomes"] == judged.json("whole.json")["outcomes"]
     lines = judged.lines("first.samples.jsonl")
     judged.write("first.samples.jsonl", *(line | {"outcome": "wrong_answer", "passed": False} for line in lines))
+    assert judged(*SCORE, "--shard", "1/10", "-o", "first.json").status == 0  # so that its result has these verdicts
     assert judged("benchmark", "merge", *parts, "first.json", "-o", "twice.json").status == 0
     passed = sum(line["passed"] for line in lines)
     assert judged.json("twice.json")["samples"]["passed"] == judged.json("whole.json")["samples"]["passed"] - passed
