@@ -168,8 +168,8 @@ class Workload:
         prices, agent = self.spec.prices, self.agent
         written = prompt_tokens if prices and (prices.cache_write or 0) > prices.prompt else None  # the worst case
         bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens, cache_write=written))]
-        has_cost = prices is not None and any(astuple(prices)) and not callable(self.spec.model)
-        if agent is not None and agent.max_cost is not None and has_cost:
+        is_billed = prices is not None and any(astuple(prices)) and not callable(self.spec.model)
+        if agent is not None and agent.max_cost is not None and is_billed:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)
 

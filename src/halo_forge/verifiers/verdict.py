@@ -61,7 +61,7 @@ def why_unanswered(problem: Problem, sample: Sample) -> str | None:
         return sample.error or "the server gave no answer"
     # A server that had not reported its context length may reject or truncate the prompt.
     did_not_fit = sample.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (sample.anomalies or ())
-    if problem.is_long_context and did_not_fit:
+    if problem.is_long_context and did_not_fit and not problem.history:  # a later try fails, as on any problem
         return f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
     return None
 

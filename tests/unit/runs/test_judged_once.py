@@ -14,7 +14,9 @@ from halo_forge.answers.extract import program_digest
 from halo_forge.errors import JudgeError, UserError
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
-from halo_forge.types import Anomaly, CustomTest, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types import Anomaly, CustomTest, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.problem import Turn
+from halo_forge.verifiers.verdict import why_unanswered
 
 PROBLEMS = {name: Problem(name, "say it", Language.PYTHON, entry_point="f") for name in ("p", "q")}
 CODE = "def f():\n    return 1"
@@ -90,6 +92,13 @@ def test_an_answer_to_a_truncated_prompt_takes_no_earlier_verdict(
     monkeypatch.setitem(PROBLEMS, "p", replace(PROBLEMS["p"], prompt_tokens=8000))
     found = run(output, Judge(), Sample("p", 0, CODE), Sample("p", 1, CODE, anomalies=(Anomaly.PROMPT_CUT,)))
     assert [one.verdict.outcome for one in found] == [Outcome.ACCEPTED, Outcome.JUDGE_ERROR]
+
+
+def test_a_later_try_that_does_not_fit_counts_also_with_a_long_context() -> None:
+    problem = replace(PROBLEMS["p"], prompt_tokens=8000)
+    sample = Sample("p", 0, "", finish_reason=FinishReason.CONTEXT)
+    assert why_unanswered(problem, sample) is not None
+    assert why_unanswered(problem.in_try((Turn(CODE, "wrong"),)), sample) is None
 
 
 def test_a_judge_error_is_nobody_elses(output: Path) -> None:

@@ -103,7 +103,8 @@ def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_pla
     Path("p.jsonl").rename("moved/p.jsonl")
     assert refusal(merged).startswith("the problems of these results cannot be read (")
     result = merged(prompts="moved/p.jsonl")
-    assert (result.path, passes(result), result.run) == ("results/s-p-merged.json", passes(whole), whole.run)
+    assert (result.path, passes(result)) == ("results/s-p-merged.json", passes(whole))
+    assert result.run == whole.run | {"prompts": "moved/p.jsonl"}
     assert read_json("results/s-p-merged.run.json") == read_json("r.run.json")
 
     write_problems("ab", prompt="Other.")
@@ -154,7 +155,7 @@ def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: py
     result = merged()
     assert (list(passes(result)), result.unscored, result.missing) == (["a", "b"], 2, 0)
     caveats = {caveat.kind: caveat.what for caveat in result.caveats}
-    assert caveats["learned"] == "the model was trained on 2 of 3 problems"
+    assert caveats["learned"] == "the model was trained on 2 of 3 problems, such as 'a'"
     assert "incomplete" not in caveats
     assert [caveat.what for caveat in result.caveats if caveat.kind == unused.kind] == [unused.what]
 
@@ -201,8 +202,8 @@ def test_shards_whose_servers_got_different_prompts_are_refused() -> None:
 def test_the_merged_result_has_no_times_if_one_shard_has_none() -> None:
     run(shard="1/2", output=PARTS[0], samples=3)
     assert [part.timing.generation_time is None for part in run_shards()] == [True, False]
-    result = merged()
-    assert (result.timing.generation_time, result.tokens.per_second) == (None, None)
+    for result in (merged(output="r.json"), run(samples=3)[0]):  # also after it is extended
+        assert (result.timing.generation_time, result.tokens.per_second) == (None, None)
 
 
 def test_the_energy_of_a_stopped_extension_does_not_count_for_the_earlier_samples() -> None:
@@ -264,6 +265,10 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     )
     mismatch = f"{two} does not belong to {one}: "
     assert refusal_after("parts/2.run.json", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
+    assert refusal_after(two, "run", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
+    assert refusal_after(two, "outcomes", to={"time_limit": 2}).startswith(
+        f"{two} counts 2 verdicts in parts/2.samples.jsonl, which has other verdicts; copy all files"
+    )
     assert refusal_after(two, "run", "samples", to=3) == f"{mismatch}samples: 2 there, 3 now"
     assert refusal_after(two, "run", "k", to=[1]) == f"{mismatch}k: [1, 5, 10] there, [1] now"
     assert (
@@ -417,3 +422,39 @@ def test_a_run_that_ended_before_its_first_sample_is_no_obstacle() -> None:
     write_lines("r.run.json", [read_json("parts/1.run.json")])
     edit("r.run.json", "sampling", "seed", to=1)
     assert merged(output="r.json").samples.total == 2
+
+
+def test_servers_whose_weights_may_differ_get_a_caveat() -> None:
+    run_shards(samples=1)
+    for number in (1, 2):
+        edit(f"parts/{number}.run.json", "model", "fingerprint", to={"path": str(number)})
+    assert [caveat.what for caveat in merged().caveats if caveat.kind == "weights_changed"] == [
+        "the server of part 2 may have had another model: it loads its weights from another path"
+    ]
+
+
+def test_a_run_of_other_problems_is_not_set_aside_silently() -> None:
+    run_shards(samples=1)
+    run(samples=1, limit=1)
+    merged(output="r.json", events=(events := Events()))
+    assert events.notes == ["note: r.run.json belongs to a run of other problems, which is kept as a backup"]
+
+
+def test_unscored_samples_that_a_resumed_shard_has_removed_get_advice_for_the_shard() -> None:
+    write_lines("s.jsonl", [{"task_id": "a", "solution": "", "finish_reason": "error"}])
+    run_shards(samples_file="s.jsonl")
+    Path("parts/1.samples.jsonl").write_text("")
+    assert merged(events=(events := Events())).missing == 1
+    assert events.notes[-1].endswith("run the command of that shard again, and merge again")
+
+
+def test_a_shard_without_its_predictions_keeps_the_name_of_its_own_model(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_lines("s.jsonl", [{"task_id": "a", "solution": ""}])
+    run_shards(samples_file="s.jsonl")
+    for path, name in zip(PARTS, "AB", strict=True):
+        edit(path, "run", "model", "model_name_or_path", to=name)
+    write_lines("parts/1.swe-bench/predictions.jsonl", [{"instance_id": "a"}])
+    names = {}
+    monkeypatch.setattr("halo_forge.runs.merge.deliver", lambda result, *_, **keys: names.update(keys) or result)
+    merged()
+    assert names["model_names"] == {"a": "A", "b": "B"}
