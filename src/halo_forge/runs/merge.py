@@ -153,7 +153,9 @@ def merge(
     identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems)}
     if "samples_file" in identity:
         identity["samples_file"]["problems"] = problems.hash
-    run = _run_settings(shards, problems, listener) | ({} if prompts is None else {"prompts": prompts})
+    run = _run_settings(shards, problems, listener)
+    if prompts is not None:
+        run["prompts"] = prompts
 
     subject = shards[0].result.model or "run"
     name = safe_name(stem(subject) if "samples_file" in identity else subject, problems.name)

@@ -105,7 +105,7 @@ def decide(
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
-        results = []
+        results: list[Result] = []
         for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
