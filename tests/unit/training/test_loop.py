@@ -256,6 +256,29 @@ def test_samples_without_a_verdict_are_judged_again_until_some_are_kept(
     assert len(specs) == runs
 
 
+def test_failed_requests_are_not_repeated_if_new_options_keep_samples(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    specs, ours = executed(monkeypatch, missing=0), cycles(replace(PLAN, teacher=Teacher("big")), tmp_path)
+    drawn(tmp_path, kept=3, unscored=5)
+    ours.paths.cycle(1).selection.unlink()  # as after a change of --batch-size
+    monkeypatch.setattr(Cycles, "_select", lambda *_: TrainingSelection((candidate("a", 0),), {}))
+    ours.draw(1)
+    assert not specs
+
+
+def test_a_deleted_model_learns_what_the_current_rules_select(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    ours = cycles(PLAN, tmp_path)
+    drawn(tmp_path, kept=3, unscored=0)
+    monkeypatch.setattr(Cycles, "_select", lambda *_: TrainingSelection((candidate("a", 0),), {}))
+    monkeypatch.setattr(Cycles, "_encode", lambda *_: Encoded([Example((1,), (2,), "a", 1, 0)]))
+    monkeypatch.setattr(Cycles, "candidates", lambda *_: [])
+    monkeypatch.setattr(Cycles, "_train", lambda *_: None)
+    ours.paths.cycle(1).record.write_text("{}")
+    ours.train(1)
+    assert json.loads(ours.paths.cycle(1).selection.read_bytes())["kept"] == 1
+
+
 @pytest.mark.parametrize(
     ("name", "size"), [("examples.jsonl", None), ("examples.jsonl", 0), ("examples.jsonl", 20), ("selection.json", 0)]
 )

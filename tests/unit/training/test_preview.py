@@ -196,7 +196,7 @@ def test_failed_requests_are_planned_until_the_cycle_has_kept_samples(tmp_path: 
     run = preview(setup).runs[1]
     assert (run.cost, run.completion_tokens, run.disk_bytes) == (0, 0, 0)
 
-    cycle.examples.write_bytes(b"")  # the cycle has to select again, and first repeats those requests
+    cycle.examples.write_bytes(b"")  # the cycle has to select again, and may repeat those requests
     assert preview(setup).cost
 
 

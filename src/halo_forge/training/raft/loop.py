@@ -80,14 +80,13 @@ class Cycles:
     def train(self, number: int) -> None:
         """Select samples and train the model of cycle `number`, unless that is done. Call `draw` first."""
         cycle_paths = self.paths.cycle(number)
-        if done_marker.is_complete(cycle_paths.root):
+        if _is_usable(cycle_paths):
             done_marker.verify(cycle_paths.root)
-            if not cycle_paths.final_model.exists():  # a lost copy of the adapter, which a test may need
-                drop_merged_weights(cycle_paths)
             return
 
         self.trainer.listener(Phase(f"cycle {number} of {self.plan.cycles}: training"))
-        if not _kept_count(cycle_paths):
+        was_deleted = cycle_paths.record.exists()  # its selection may then be that of earlier rules
+        if was_deleted or not _kept_count(cycle_paths):
             self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not _kept_count(cycle_paths):
             candidates, select_with = self.candidates(number), partial(self._select, number)
@@ -135,9 +134,9 @@ class Cycles:
                 drop_merged_weights(self.paths.cycle(number))
 
     def draw(self, number: int) -> None:
-        """Draw and judge the samples of a cycle. Until some are kept, a result that lacks verdicts is resumed."""
+        """Draw and judge the samples of a cycle. Until some can be kept, a result that lacks verdicts is resumed."""
         plan, runner = self.plan, self.runner
-        if is_drawn(plan, self.paths, number) and not runner.rejudges_earlier:
+        if self._has_enough(number) and not runner.rejudges_earlier:
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
@@ -149,6 +148,13 @@ class Cycles:
             self.trainer.listener(Phase(title))
             model, seed = self.parent(number), plan.seed_of(number)
             runner.sample(model, plan.trained_on, ids, plan.drawn, seed, output, for_training=True, rounds=rounds)
+
+    def _has_enough(self, number: int) -> bool:
+        """`is_drawn`, also before selecting with new options. A server may refuse the failed requests for good."""
+        if is_drawn(self.plan, self.paths, number):
+            return True
+        is_sampled = is_complete(self.paths.cycle(number).samples, allow_unjudged=True)
+        return is_sampled and bool(self._select(number, self.plan.rules).kept)
 
     def _rounds(self, number: int) -> Rounds | None:
         """How cycle `number` draws its samples, given those of the earlier cycles; ``None`` if it draws all."""
@@ -171,9 +177,7 @@ class Cycles:
         chosen cycle. Limits: if cycle 1 has fewer complete answers, all of them are used.
         """
         cycle_paths = self.paths.sham
-        if done_marker.is_complete(cycle_paths.root):
-            if not cycle_paths.final_model.exists():  # a lost copy of the adapter, which a test may need
-                drop_merged_weights(cycle_paths)
+        if _is_usable(cycle_paths):
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
         self.trainer.listener(Phase("sham: training on samples that were kept at random"))
@@ -309,6 +313,14 @@ def is_drawn(plan: Plan, paths: RunPaths, number: int) -> bool:
     return is_complete(cycle.samples, allow_unjudged=True, allow_lost=is_unused) and _kept_count(cycle) > 0
 
 
+def _is_usable(cycle_paths: CyclePaths) -> bool:
+    """Whether a model is trained. If its ``final_model`` was a copy of the adapter and is lost, that is made again."""
+    is_trained = done_marker.is_complete(cycle_paths.root)
+    if is_trained and not cycle_paths.final_model.exists():
+        drop_merged_weights(cycle_paths)
+    return is_trained
+
+
 def _kept_count(cycle_paths: CyclePaths) -> int:
     """How many samples a cycle has selected so far. It has to select again if examples were lost."""
     if not files.has_content(cycle_paths.selection):
@@ -327,8 +339,8 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
         Cancelled: the run was stopped.
     """
     plan, paths = cycles.plan, cycles.paths
-    # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
-    # call has to be noticed before the teacher is paid.
+    # A teacher comes first, so that one that does not answer is noticed at once. But a baseline can show that the
+    # student makes no tool call, before the teacher is paid.
     is_teacher_first = plan.teacher is not None and cycles.runner.as_gguf is None
     if is_teacher_first:
         cycles.draw(1)
