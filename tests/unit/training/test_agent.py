@@ -196,6 +196,12 @@ def commit(order: int, repository: str = "mine") -> Problem:
     return replace(project(name, {}), prompt="Fix a bug", solution=f"patch of {name}", metadata=metadata)
 
 
+def cloned(order: int, folder: str, origin: str, path: str = "a.py") -> Problem:
+    """A commit that changes `path`."""
+    before, after = (Tree({path: f"x = {value}".encode()}) for value in (10 * order, 10 * order + 1))
+    return replace(commit(order, folder), project=commit_project(before, before, after, "true", Commit(origin)))
+
+
 def instance(name: str, repository: str) -> Problem:
     work = Instance(name, repository, "a" * 40, "", "", (), (), "pytest")
     return replace(problem(name, name), instance=work, metadata={"repository": repository})
@@ -221,6 +227,8 @@ def test_a_cherry_pick_of_a_test_commit_is_not_trained_on() -> None:
 
 
 F, G = "def f():\n    return 1\n", "def g():\n    return 2\n"
+GREETING = 'def g():\n    return "Grüße"\n'
+IN_LATIN_1 = Project(Tree({"m.py": GREETING.encode("latin-1")}), ("m.py",), "true")
 UNSOLVED = project("held", {"a.py": "", "same.txt": "x"}, reference={"a.py": F, "same.txt": "x"})
 TWO_FILES = project("held", {"a.py": "", "b.py": ""}, reference={"a.py": F, "b.py": G})
 
@@ -243,6 +251,10 @@ TWO_FILES = project("held", {"a.py": "", "b.py": ""}, reference={"a.py": F, "b.p
         (project("p", {"a.py": F}), project("held", {"a.py": F}, reference={"a.py": F}), False),  # nothing to change
         (project("p", {"m.py": G.replace("\n", "\r\n").rstrip()}), function("g", G, G), True),
         (project("p", {"other.py": G}), function("g", G, G), False),
+        (replace(problem("p", "p"), project=IN_LATIN_1), function("g", GREETING, GREETING), True),
+        (cloned(2, "copy", "first"), cloned(1, "app", "first"), True),
+        (cloned(2, "app", "shallow"), cloned(1, "app", "first"), True),
+        (cloned(2, "app", "other", "b.py"), cloned(1, "app", "first"), False),
         (commit(1), commit(1), False),
         (commit(1, "o/a"), instance("b", "o/a"), True),
         (instance("a", "o/a"), UNSOLVED, False),

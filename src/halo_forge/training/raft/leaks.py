@@ -33,8 +33,7 @@ def reject_leaked_answers(split: Split, also_tested: Iterable[Sequence[Problem]]
 
 
 def _shows_answer(train: Problem, test: Problem) -> bool:
-    repository = train.metadata.get("repository")
-    if repository is not None and repository == test.metadata.get("repository"):
+    if _share_repository(train, test):
         if not (is_commit(train) and is_commit(test)):
             return True  # nothing says which tree is older
         return int(train.metadata["commit_order"]) > int(test.metadata["commit_order"])
@@ -43,11 +42,27 @@ def _shows_answer(train: Problem, test: Problem) -> bool:
         return False
     if test.blank is not None:  # the answer is one function, which was masked in its file
         (path,) = project.editable
-        return test.blank.original.rstrip() in (_shown_text(train, workspace, path) or "").replace("\r\n", "\n")
+        return _comparable(test.blank.original) in _comparable(_shown_text(train, workspace, path) or "")
     deleted = () if project.commit is None else project.commit.deleted  # the reference has them as empty files
     written = {path: text for path, text in project.reference.items() if path not in deleted}
     changes = {path: text for path, text in written.items() if text != project.text(path)}
     return bool(changes) and all(_shown_text(train, workspace, path) == text for path, text in changes.items())
+
+
+def _share_repository(train: Problem, test: Problem) -> bool:
+    """A commit's ``repository`` is only the name of a folder. Its `origin` is the same in all clones but shallow ones."""
+    has_same_name = "repository" in train.metadata and train.metadata["repository"] == test.metadata.get("repository")
+    workspace, project = train.project, test.project
+    if workspace is None or project is None or workspace.commit is None or project.commit is None:
+        return has_same_name
+    if workspace.commit.origin == project.commit.origin:
+        return True
+    return has_same_name and not workspace.tree.files.keys().isdisjoint(project.reference)
+
+
+def _comparable(source: str) -> bytes:
+    """Python source without the parts that depend on its file's encoding and line endings."""
+    return b"\n".join(source.rstrip().encode("ascii", "ignore").splitlines())
 
 
 def _shown_text(problem: Problem, project: Project, path: str) -> str | None:
