@@ -15,7 +15,7 @@ from halo_forge.training.enums import Keep, References
 from halo_forge.training.job import MIN_STEPS
 from halo_forge.training.plan import Plan, Sampling
 from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
-from halo_forge.training.select import SelectionRules, TrainingCandidate, select
+from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection, select
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher
 from halo_forge.training.trial import check_enough_steps
@@ -63,6 +63,7 @@ def test_the_advised_options_give_enough_to_train_on(outcome: Outcome, first: st
     [
         (drawn(3, Outcome.COMPILE_ERROR), "(12 not good enough), so there is nothing to learn from; start over"),
         (drawn(3, ACCEPTED, FinishReason.LENGTH), "a higher --max-tokens"),
+        (drawn(3, ACCEPTED, FinishReason.LENGTH), "if the model's context has room"),
         (drawn(3, Outcome.NO_CODE, FinishReason.LENGTH), "a higher --max-tokens"),
     ],
 )
@@ -71,6 +72,14 @@ def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidat
     assert says in said
     assert "--keep" not in said
     assert "--solved-above" not in said
+
+
+def test_all_references_are_advised_if_the_right_samples_were_cut_off() -> None:
+    def select_with(rules: SelectionRules) -> TrainingSelection:
+        return TrainingSelection(tuple(drawn(3, ACCEPTED)) if rules.references is References.ALL else (), {})
+
+    said = why_nothing_was_kept(PLAN, drawn(3, ACCEPTED, FinishReason.LENGTH), select_with, [])
+    assert said.endswith("(without --fresh) with --references all")
 
 
 def test_a_teacher_that_was_cut_off_is_advised_its_own_limit() -> None:
@@ -88,6 +97,7 @@ def test_greedy_sampling_is_advised_a_temperature_instead_of_more_samples() -> N
     failed, greedy = drawn(3, Outcome.COMPILE_ERROR), replace(PLAN, drawn=Sampling(4, 0.0))
     assert advice(failed, SelectionRules()).endswith("or more --train-samples")
     assert advice(failed, SelectionRules(), greedy).endswith("or a --train-temperature above 0")
+    assert advice(failed, SelectionRules(), greedy, [0.8]).endswith("or more --train-samples")
 
     teacher = RaftSettings(teacher="big", teacher_option=["temperature=0"]).chosen_teacher()
     said = advice(failed, SelectionRules(), replace(PLAN, teacher=teacher))

@@ -43,6 +43,7 @@ def why_nothing_was_kept(
     looser_rules = {  # those that keep only correct samples come first
         "--solved-above 1": replace(plan.rules, solved_above=1.0),
         "--references unsolved": replace(plan.rules, references=References.UNSOLVED),
+        "--references all": replace(plan.rules, references=References.ALL),
         "--keep best": replace(plan.rules, keep=Keep.BEST),
     }
     for options, rules in looser_rules.items():
@@ -56,13 +57,16 @@ def why_nothing_was_kept(
     if (cut_count and Dropped.CUT_OFF in dropped) or 2 * cut_count > len(candidates):
         tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
         limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
-        return f"{message}; start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
+        advice = f"start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
+        return f"{message}; if the model's context has room, {advice}"
     if Dropped.NOT_GOOD_ENOUGH in dropped:
         teacher = "a --teacher" if plan.teacher is None else "another --teacher"
         sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
         temperature = "--train-temperature" if plan.teacher is None else "--teacher-option temperature"
-        more_answers = f"a {temperature} above 0" if sampling.temperature == 0 else "more --train-samples"
-        if {problem.sampling.temperature for problem in problems} == {0}:  # which overrides the option
+        own_temperatures = {problem.sampling.temperature for problem in problems}  # they override the option
+        is_greedy = sampling.temperature == 0 and None in own_temperatures
+        more_answers = f"a {temperature} above 0" if is_greedy else "more --train-samples"
+        if own_temperatures == {0}:
             more_answers = "a temperature above 0 in the problems"
         return f"{message}; start over (--fresh) with easier problems, {teacher}, or {more_answers}"
     return message
