@@ -75,11 +75,15 @@ def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec
     """Add to `run` the downloads and builds on this machine, and a warning about problems that can't be judged."""
     works_here = spec.cluster is None or (run.episodes is not None and not run.episodes.on_nodes)
     downloads = judging.tasks.downloads(problems) if works_here else []
+    return with_downloads(with_unjudgeable_warning(run, problems), downloads)
+
+
+def with_unjudgeable_warning(run: RunPlan, problems: Sequence[Problem]) -> RunPlan:
     if unjudgeable := [problem for problem in problems if problem.fault is not None]:
         count, first = f"{len(unjudgeable)} of {len(problems)}", unjudgeable[0]
         warning = f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
         run = replace(run, warnings=(warning, *run.warnings))
-    return with_downloads(run, downloads)
+    return run
 
 
 def with_downloads(run: RunPlan, downloads: list[Download]) -> RunPlan:

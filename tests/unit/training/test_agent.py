@@ -9,15 +9,17 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import ProblemFileError, UserError
+from halo_forge.errors import ModelError, ProblemFileError, UserError
+from halo_forge.models.llamacpp.engine import _TOOL_ADVICE
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.results.raft_run import Dropped
 from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.training.episodes import episode_conversations
+from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.plan import RunPaths
-from halo_forge.training.raft.agent import check_engines, solver_of, with_default_agent
+from halo_forge.training.raft.agent import as_gguf, check_engines, solver_of, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.resume import stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
@@ -79,8 +81,22 @@ def test_engines_that_do_not_suit_tool_calls_are_refused(settings: dict[str, Any
 
 def test_llama_cpp_samples_only_a_student_that_calls_tools() -> None:
     check_engines(replace(PLAN, settings=spec(agent=True, engine="llamacpp").phase_settings()))
-    with pytest.raises(UserError, match=r"--engine llamacpp: .* leave it out"):
-        check_engines(replace(PLAN, settings=spec(engine="llamacpp").phase_settings()))
+    for engine in ("llamacpp", "openai", "bogus"):
+        with pytest.raises(UserError, match=rf"--engine {engine}: .* leave it out"):
+            check_engines(replace(PLAN, settings=spec(engine=engine).phase_settings()))
+
+
+def test_a_scripted_teacher_is_no_agent() -> None:
+    chosen = spec(agent_format="text", teacher="scripted:a.jsonl")
+    with pytest.raises(UserError, match="--teacher: a scripted model can't be an agent"):
+        check_engines(replace(PLAN, settings=chosen.phase_settings(), teacher=chosen.chosen_teacher()))
+
+
+def test_a_student_is_not_advised_a_template_that_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Exporter, "write", lambda *_: None)
+    unused: Any = None
+    with pytest.raises(ModelError, match=r"tools as chat_template\.jinja"), as_gguf(unused, unused, tmp_path, tmp_path):
+        raise ModelError(_TOOL_ADVICE)
 
 
 @pytest.mark.parametrize("option", ["agent_config", "agent_program"])

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import os
 import re
+import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,6 +16,8 @@ from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.resume import StoredProgress
+from halo_forge.tasks.base import SetUp
+from halo_forge.tasks.registry import Tasks
 from halo_forge.training import done_marker
 from halo_forge.training import plan as plans
 from halo_forge.training.examples import Example, write_examples
@@ -25,10 +29,10 @@ from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import SampleKeys
 from halo_forge.types.events import ignore
-from halo_forge.types.plan import EnginePlan
+from halo_forge.types.plan import Download, EnginePlan
 from support.comparing import write_result
 from support.rafting import FIGURES
-from support.running import Events, refusal
+from support.running import Events, refusal, write_problems
 from unit.training.test_agent import instance
 
 
@@ -235,3 +239,51 @@ def test_later_tries_take_time(tmp_path: Path) -> None:
         return [int(number) for number in re.findall(r"\d+", note)]
 
     assert minutes(tries=3)[0] > 2 * minutes()[0]
+
+
+def test_a_teachers_episodes_are_planned_with_their_cost_limit(tmp_path: Path) -> None:
+    config = tmp_path / "mini.yaml"
+    config.write_text("agent: {system_template: s, instance_template: '{{task}}', step_limit: 9, cost_limit: 0.5}")
+    prices = ["price-in=1", "price-out=2"]
+    run = preview(set_up(tmp_path, agent_config=config, teacher="big", teacher_option=prices)).runs[1]
+    assert run.cost == 0.5 * run.samples
+    assert run.episodes is not None
+
+
+def checked_problems(monkeypatch: pytest.MonkeyPatch, **options: Any) -> Any:
+    """The problems of a dry run that tests with ``p.jsonl``, and trains on ``own/train.jsonl``."""
+    monkeypatch.setattr(execute, "check_installed", lambda: None)
+    Path("own").mkdir()
+    write_problems("ab")
+    write_problems("xyz", "own/train.jsonl")
+    spec = FullSpec(model="m", prompts="p.jsonl", train_prompts="own/train.jsonl", dev_share=0, **options)
+    return execute._checked_problems(spec, ignore, threading.Event(), dry_run=True)
+
+
+@pytest.mark.usefixtures("without_weights")
+def test_the_plan_has_what_the_set_up_of_the_problems_finds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    download = Download("a clone", 1, str(tmp_path))
+    monkeypatch.setattr(Tasks, "set_up", lambda *_, **__: SetUp({"a": "the gold patch fails"}))
+    monkeypatch.setattr(Tasks, "downloads", lambda *_: [download])
+    problems = checked_problems(monkeypatch)
+    planned = dry_run_preview(replace(set_up(tmp_path, epochs=1), parts=problems.parts), problems.downloads)
+    assert (planned.runs[0].problems, planned.downloads) == (1, (download,))
+    assert "1 of 2 ('a': the gold patch fails)" in planned.runs[0].warnings[0]
+
+
+@pytest.mark.parametrize(("read", "says"), [("own", "would show"), ("a.toml", "does not work in the sandbox")])
+def test_a_dry_run_checks_the_agent_program(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, read: str, says: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    if read == "own":
+        monkeypatch.setattr("halo_forge.training.raft.agent.check_program", lambda *_: None)
+    Path("a.toml").write_text(f'command = "true"\nread = ["{read}"]')
+    assert says in refusal(checked_problems, monkeypatch, agent_program="a.toml")
+
+
+def test_an_agents_configuration_cannot_be_a_pipe(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    os.mkfifo("pipe")
+    assert "can't be a pipe" in refusal(checked_problems, monkeypatch, agent_config="pipe")

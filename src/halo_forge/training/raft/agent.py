@@ -13,26 +13,34 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TypeVar
 
-from halo_forge.errors import ModelError, UserError
+from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.directories import resolve, short_name
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import AUTO, EXTRAS, ModelSource, find_model
+from halo_forge.models.registry import AUTO, ENGINES, EXTRAS, ModelSource, engine_names, find_model
+from halo_forge.runs.agent import program_solver
+from halo_forge.runs.judging import Judging
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import AGENT_MAX_TOKENS, RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.conversation import BASH
+from halo_forge.solvers.program.check import check_program
+from halo_forge.solvers.program.launch import Launcher
+from halo_forge.solvers.program.solver import ProgramSolver
+from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.training.conversations import shows_tools
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.plan import Plan
 from halo_forge.training.resume import StoredDefaults
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
+from halo_forge.types.events import ignore
 
 _Spec = TypeVar("_Spec", bound=RaftSettings)
 _GGUF_FILE_TYPE = "f16"
+_OWN_TEMPLATE = "as chat_template.jinja in the base model's directory"
 
 
 def with_default_agent(spec: _Spec, split: Split, stored: StoredDefaults | None) -> _Spec:
@@ -45,7 +53,18 @@ def with_default_agent(spec: _Spec, split: Split, stored: StoredDefaults | None)
 def solver_of(plan: Plan) -> Solver:
     """The solver that samples the student. Raises `UserError` if the agent's settings cannot be used."""
     spec = RunSpec(**plan.settings.given(), model=plan.model, prompts=plan.prompts, output=os.devnull)
-    return choose_solver(spec, lambda event: None)  # each phase shows the solver's notes, and checks its own output
+    return choose_solver(spec, ignore)  # each phase shows the solver's notes, and checks its own output
+
+
+def check_agent_program(spec: RaftSettings, judging: Judging, *, start: bool) -> None:
+    """Raise `ToolchainError` if ``--agent-program`` could read these problems or the run, or does not `start`."""
+    prompts, output = judging.problems.source, spec.output or os.devnull
+    run = RunSpec(agent_program=spec.agent_program, model="student", prompts=prompts, output=output)
+    solver = program_solver(run, ignore)
+    if start and isinstance(solver, ProgramSolver):
+        launcher = Launcher(solver.program, solver.installation, context=None)
+        with convert_errors(JudgeError, to=ToolchainError, prefix=f"{solver.program.option} could not be tried"):
+            check_program(launcher, AgentWorkspaces(judging.tasks), AGENT_MAX_TOKENS)
 
 
 def student_sampling(plan: Plan) -> SamplingSettings:
@@ -61,21 +80,25 @@ def _advice_without_tools(plan: Plan) -> str:
 def check_engines(plan: Plan) -> None:
     """Raise `UserError` if the student's engine or the teacher's does not suit the run, with or without tool calls."""
     settings, teacher, alternative = plan.settings, plan.teacher, _advice_without_tools(plan)
+    teachers_engine = None if teacher is None else find_model(teacher.model, teacher.settings.engine).engine
+    if settings.is_agent and teachers_engine == "scripted":
+        raise ModelError("--teacher: a scripted model can't be an agent; give a model or a server")
     if not student_sampling(plan).offers_tools:
-        if settings.engine in GGUF_ENGINES:
-            raise UserError(f"--engine {settings.engine}: a model in training is not a GGUF file; leave it out")
+        usable = [name for name in engine_names() if name in EXTRAS or name not in ENGINES]  # also plug-ins
+        if settings.engine not in (AUTO, *usable):
+            raise UserError(
+                f"--engine {settings.engine}: a model in training needs {' or '.join(usable)}; leave it out"
+            )
         return
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"
         raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {alternative}")
     if LlamaOptions.parse(settings.engine_option).chat_template is not None:
-        advice = "save it as chat_template.jinja in the model's directory"
-        raise UserError(f"--engine-option chat_template: the model is trained with its own template; {advice}")
-    # `EXTRAS` is keyed by the engines that load Hugging Face checkpoints.
-    if teacher is not None and (engine := find_model(teacher.model, teacher.settings.engine).engine) in EXTRAS:
-        raise ModelError(
-            f"--teacher: engine {engine} has no tool calls; give a GGUF file or a server, or {alternative}"
-        )
+        why = "the model is trained with its own template"
+        raise UserError(f"--engine-option chat_template: {why}; save it {_OWN_TEMPLATE}")
+    if teachers_engine in EXTRAS:  # the engines that load Hugging Face checkpoints
+        advice = f"give a GGUF file or a server, or {alternative}"
+        raise ModelError(f"--teacher: engine {teachers_engine} has no tool calls; {advice}")
 
 
 def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
@@ -98,5 +121,7 @@ def as_gguf(source: ModelSource, tools: LlamaCppTools, folder: Path, model: Path
     try:
         Exporter(_GGUF_FILE_TYPE, source, tools).write(model, file)
         yield file
+    except ModelError as error:  # llama.cpp's advice names an option that `check_engines` refuses
+        raise ModelError(str(error).replace("with --engine-option chat_template=FILE", _OWN_TEMPLATE)) from error
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
@@ -53,7 +53,13 @@ from halo_forge.training.held_out import (
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, check_installed, missing_packages
 from halo_forge.training.plan import FOR_OTHER_LANGUAGE, RULES_REVISION, Plan, RunPaths, Sampling, TestSet
-from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
+from halo_forge.training.raft.agent import (
+    as_gguf,
+    check_agent_program,
+    check_engines,
+    student_sampling,
+    with_default_agent,
+)
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import write_raft_page
@@ -64,9 +70,9 @@ from halo_forge.training.resume import StoredDefaults, check_resumable, claim, c
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, Planned, ignore, without_events
-from halo_forge.types.plan import DryRun
+from halo_forge.types.plan import Download, DryRun
 from halo_forge.version import PROMPT_REVISION
 
 _DEMO_MAX_TOKENS = 1024  # some reference solutions of the set "demo" exceed the default limit
@@ -83,6 +89,7 @@ class _Problems:
         sets: the sets that were loaded.
         train_prompts: the name of the set to train on, if that is not a part of ``--prompts``.
         others: the sets of ``--also-test``, as they were typed.
+        downloads: what judging them has to download or build; only a dry run finds that out.
         revision: the `Plan.revision` under which the problems are held out.
     """
 
@@ -90,6 +97,7 @@ class _Problems:
     parts: Split
     train_prompts: str | None = None
     others: Mapping[str, ProblemSet] = field(default_factory=dict)
+    downloads: Sequence[Download] = ()
     revision: int = RULES_REVISION
 
 
@@ -144,7 +152,9 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     spec, problems = _fit_to_run(spec, problems, learned, paths, listener)
     plan = _plan(spec, Path(), problems)  # the preview finds the base model's directory itself
     exporter = Exporter.of(spec, source, cancel)
-    return dry_run_preview(Setup(spec, plan, source, paths, problems.parts, problems.others, exporter))
+    return dry_run_preview(
+        Setup(spec, plan, source, paths, problems.parts, problems.others, exporter), problems.downloads
+    )
 
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
@@ -167,14 +177,25 @@ def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | 
 def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> _Problems:
     """The run's problems, after checking their judges, the training packages, and the teacher's options."""
     further_sets = (spec.train_prompts, *spec.also_test) if isinstance(spec, FullSpec) else ()
-    for file in map(str, filter(None, (spec.prompts, *further_sets))):
+    for file in map(str, filter(None, (spec.prompts, *further_sets, spec.agent_config, spec.agent_program))):
         if is_special_file(file):
             raise UserError(f"each phase reads {quote_path(file)} again, so it can't be a pipe; give a regular file")
     problems = _choose_problems(spec, listener)
     check_only = dry_run or bool(missing_packages())  # skip the slow set-up if training can't run anyway
-    for problem_set in problems.sets:  # check now: a stored run's judging settings can't be corrected later
-        with open_judging(problem_set, spec, listener, cancel, dry_run=check_only):
-            pass
+    downloads: list[Download] = []
+
+    def checked(problem_set: ProblemSet, settings: _Spec) -> Sequence[Problem]:
+        """The problems with the faults that their set-up finds. A stored run's judging can't be corrected later."""
+        with open_judging(problem_set, settings, listener, cancel, dry_run=check_only) as judging:
+            # A real run starts the program in its first phase.
+            check_agent_program(spec, judging, start=dry_run and problem_set is problems.sets[0])
+            if dry_run and spec.cluster is None:
+                downloads.extend(judging.tasks.downloads(judging.problems.problems))
+            return judging.problems.problems
+
+    faulty = {problem.hash: problem for one in problems.sets for problem in checked(one, spec) if problem.fault}
+    parts = problems.parts
+    marked = (tuple(faulty.get(p.hash, p) for p in part) for part in (parts.train, parts.dev, parts.test))
     others = {}
     for name in map(str, spec.also_test if isinstance(spec, FullSpec) else ()):
         other = load_problems(name)
@@ -182,15 +203,14 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
             other = adapted
         reject_infilling_problems(other.problems, "--also-test")
         settings = spec if _same_language(other, problems) else spec.model_copy(update=FOR_OTHER_LANGUAGE)
-        with open_judging(other, settings, listener, cancel, dry_run=check_only) as judging:
-            judgeable = without_faults(judging.problems.problems, f"--also-test {name}", listener)
+        judgeable = without_faults(checked(other, settings), f"--also-test {name}", listener)
         if not judgeable:
             raise UserError(f"--also-test {name}: no problem can be judged; see why with halo-forge data check")
         others[name] = other.only([problem.id for problem in judgeable])
     check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
         teacher.check()
-    return replace(problems, others=others)
+    return replace(problems, parts=Split(*marked), others=others, downloads=downloads)
 
 
 def _same_language(other: ProblemSet, problems: _Problems) -> bool:

@@ -22,8 +22,9 @@ from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, find_model, open_engine
 from halo_forge.problems import ProblemSet
-from halo_forge.runs.dry_run import with_downloads
+from halo_forge.runs.dry_run import with_downloads, with_unjudgeable_warning
 from halo_forge.runs.episode_estimates import with_typical_usage
+from halo_forge.runs.episodes import plan_episodes
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request, estimated_tokens
 from halo_forge.runs.precision import half_width, smallest_difference
@@ -92,14 +93,14 @@ class Setup:
 def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: EnginePlan = _UNKNOWN_ENGINE) -> DryRun:
     """The plan of all sampling phases. Stored samples are ignored with ``--fresh``, or if their model is untrained."""
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
-    agent = solver_of(plan).agent
-    if fresh and plan.greedy_test is None and not agent:  # the stored run does not show whether this model thinks
+    if fresh and plan.greedy_test is None and not plan.settings.is_agent:  # the stored model may have thought
         plan = replace(plan, greedy_test=True)
     cycles = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
+        agent = solver_of(replace(plan, settings=RunSettings(**settings))).agent  # a teacher has its own prices
         judgeable = [problem for problem in problems if problem.fault is None]
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
         trainings = {"dev": [CyclePaths(output.parent)], "final": cycles, "sham": [*cycles, paths.sham]}
@@ -109,7 +110,9 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         if is_kept and _is_sampled(output, plan, paths):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
-        run = with_typical_usage(run, workload)
+        if agent is not None and run.generated < run.samples:
+            run = replace(run, episodes=plan_episodes(spec, agent, None, run.samples - run.generated))
+        run = with_unjudgeable_warning(with_typical_usage(run, workload), problems)
         return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
 
     def phases() -> Iterator[RunPlan]:
@@ -198,7 +201,7 @@ def _checked_student(plan: Plan, problems: Sequence[Problem], tokenizer: Callabl
     return engine
 
 
-def dry_run_preview(setup: Setup) -> DryRun:
+def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRun:
     """The `preview` with engines and downloads, after the checks that need no loaded model.
 
     `plan.base` is not used, because the weights may not be downloaded yet.
@@ -223,7 +226,7 @@ def dry_run_preview(setup: Setup) -> DryRun:
         check_resumable(paths, setup.plan, knows_base=base is not None)
     planned = preview(setup, student, teacher)
     first, *later = planned.runs
-    return replace(planned, runs=(with_downloads(first, downloads), *later), notes=notes)
+    return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later), notes=notes)
 
 
 def preflight(setup: Setup, planned: DryRun, trainer: Trainer) -> tuple[str, ...]:
