@@ -86,9 +86,8 @@ def check_engines(plan: Plan) -> None:
     if not student_sampling(plan).offers_tools:
         usable = [name for name in engine_names() if name in EXTRAS or name not in ENGINES]  # also plug-ins
         if settings.engine not in (AUTO, *usable):
-            raise UserError(
-                f"--engine {settings.engine}: a model in training needs {' or '.join(usable)}; leave it out"
-            )
+            why = f"a model in training needs {' or '.join(usable)}"
+            raise UserError(f"--engine {settings.engine}: {why}; leave it out")
         return
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Literal
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import TemplateRefused, TrainingError
+from halo_forge.errors import SampleFileError, TemplateRefused, TrainingError
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
@@ -154,7 +154,10 @@ class Cycles:
         if is_drawn(self.plan, self.paths, number):
             return True
         is_sampled = is_complete(self.paths.cycle(number).samples, allow_unjudged=True)
-        return is_sampled and bool(self._select(number, self.plan.rules).kept)
+        try:
+            return is_sampled and bool(self._select(number, self.plan.rules).kept)
+        except SampleFileError:  # resuming the phase drops a damaged line
+            return False
 
     def _rounds(self, number: int) -> Rounds | None:
         """How cycle `number` draws its samples, given those of the earlier cycles; ``None`` if it draws all."""
