@@ -20,7 +20,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.cache import cached_directory, file_sha256
+from halo_forge._util.cache import cache_path, cached_directory, file_sha256
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.gguf import END_TOKEN_KEYS, GGUFHeader, read_header
@@ -40,6 +40,11 @@ _PACKAGES = ("torch", "transformers")
 _END_TOKEN_TEXTS = frozenset(
     ("<|endoftext|>", "<|end_of_text|>", "<|im_end|>", "<|eot_id|>", "<|eom_id|>", "<end_of_turn>", "</s>")
 )
+
+
+def unpacked_path(gguf: Path) -> Path:
+    """The directory that `dequantize_gguf` returns. It may not exist yet."""
+    return cache_path("unpacked", [file_sha256(gguf), _CACHE_VERSION])
 
 
 def dequantize_gguf(gguf: Path) -> Path:

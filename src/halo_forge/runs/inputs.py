@@ -32,7 +32,7 @@ from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
-_MIN_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
+MIN_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
 _WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
 
@@ -99,15 +99,15 @@ def fitting_problems(
     if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
         list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
     context = capabilities(model).context
-    if context is None or max(lengths) + _MIN_ANSWER_TOKENS <= context:
+    if context is None or max(lengths) + MIN_ANSWER_TOKENS <= context:
         return problems
-    if not chosen.selection.fitting(context - _MIN_ANSWER_TOKENS).problems:
+    if not chosen.selection.fitting(context - MIN_ANSWER_TOKENS).problems:
         selected = f"{pluralise(len(chosen.selection.problems), 'problem')} of {problems.name} would be sampled"
         raise UserError(f"{selected}, but none fits the context of {context:,} tokens; give a longer context")
-    too_long = [length for length in lengths if length + _MIN_ANSWER_TOKENS > context]
+    too_long = [length for length in lengths if length + MIN_ANSWER_TOKENS > context]
     left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
     listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
-    return problems.fitting(context - _MIN_ANSWER_TOKENS)
+    return problems.fitting(context - MIN_ANSWER_TOKENS)
 
 
 def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | None:

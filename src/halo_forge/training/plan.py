@@ -8,7 +8,7 @@ from pathlib import Path
 
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles
-from halo_forge.training.enums import Control, References
+from halo_forge.training.enums import Control
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
 from halo_forge.training.select import SelectionRules
 from halo_forge.training.teacher import Teacher
@@ -110,10 +110,8 @@ class Plan:
         return self.revision < RULES_REVISION
 
     @property
-    def most_examples(self) -> int:
-        """How many answers the first cycle can keep. An episode counts once, even if it is learned in parts."""
-        references = 1 if self.rules.references is References.ALL else 0
-        return len(self.train) * (min(self.rules.per_problem, self.drawn.samples) + references)
+    def draws_in_rounds(self) -> bool:
+        return not self.is_of_earlier_release and self.settings.max_tries == 1  # later tries wait for all first ones
 
     def identity(self) -> JSONObject:
         """The plan as JSON, without the further tests, which may be added at any time."""

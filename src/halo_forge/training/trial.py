@@ -6,20 +6,22 @@ An error then shows at once, and not after hours of sampling and training.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.errors import TrainingError, UserError, last_line
+from halo_forge.errors import TrainingError, UserError, convert_errors, last_line
 from halo_forge.models.directories import weight_bytes
 from halo_forge.store import files
+from halo_forge.training.enums import References
 from halo_forge.training.examples import Example, with_end, write_examples
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.job import TrainFigures, TrainSettings, read_figures
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths, Plan
 from halo_forge.training.resources import DiskNeeds
+from halo_forge.types import Problem
 from halo_forge.types.events import Note
 
 # Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
@@ -71,9 +73,18 @@ def _trial_folder(root: Path) -> Iterator[Path]:
                 folder.rmdir()
 
 
-def check_enough_steps(plan: Plan) -> None:
-    """Raise `UserError` if no selection of samples could be enough to train on."""
-    try:
-        plan.training.planned_steps(plan.most_examples, plan.processes)
-    except TrainingError as error:
-        raise UserError(f"even if every sample is right, {error}") from None
+def most_examples(plan: Plan, problems: Sequence[Problem]) -> int:
+    """How many answers the first cycle can keep. An episode counts once, even if it is learned in parts."""
+    judgeable = [problem for problem in problems if problem.fault is None]
+    references = sum(p.solution is not None for p in judgeable) if plan.rules.references is References.ALL else 0
+    return len(judgeable) * min(plan.rules.per_problem, plan.drawn.samples) + references
+
+
+def check_enough_steps(plan: Plan, problems: Sequence[Problem]) -> None:
+    """Raise `UserError` if no selection of samples of these `problems` could be enough to train on."""
+    with convert_errors(TrainingError, to=lambda why: UserError(f"even if every sample is right, {why}")):
+        plan.training.planned_steps(most_examples(plan, problems), plan.processes)
+    if plan.control is not None:
+        each = min(plan.rules.per_problem, plan.drawn.samples) if plan.draws_in_rounds else plan.drawn.samples
+        with convert_errors(TrainingError, to=UserError, prefix="the sham learns no references"):
+            plan.training.planned_steps(each * sum(problem.fault is None for problem in problems), plan.processes)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import UserError
-from halo_forge.training.enums import Keep, References
+from halo_forge.training.enums import Control, Keep, References
 from halo_forge.training.job import MIN_STEPS
 from halo_forge.training.plan import Plan, Sampling
 from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
@@ -22,7 +22,7 @@ from halo_forge.training.trial import check_enough_steps
 from halo_forge.types import FinishReason, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
 from halo_forge.types.events import Note
-from support.rafting import ACCEPTED, WRONG, candidate
+from support.rafting import ACCEPTED, WRONG, asked, candidate
 
 PLAN = Plan("m", Path("base"), "p", None, None, ("a",), (), (), (), (), 1, Sampling(4, 0.8), Sampling(2, 0.7))
 
@@ -120,11 +120,17 @@ def test_no_limit_is_advised_that_no_sample_has_reached(finish: FinishReason) ->
     assert "max-tokens" not in advice(drawn(3, ACCEPTED, finish), SelectionRules())
 
 
-def test_references_count_towards_enough_steps() -> None:
-    few = replace(PLAN, train=tuple("abcdef"), drawn=Sampling(1, 0.8))
-    with pytest.raises(UserError, match="even if every sample is right, 6 examples"):
-        check_enough_steps(few)
-    check_enough_steps(replace(few, rules=SelectionRules(references=References.ALL)))
+def test_only_what_can_be_learned_counts_towards_enough_steps() -> None:
+    few = replace(PLAN, drawn=Sampling(1, 0.8))
+    unsolved = asked(*"abcdef")
+    solved, faulty = ([replace(one, solution="x", fault=fault) for one in unsolved] for fault in (None, "no tests"))
+    with_references = replace(few, rules=SelectionRules(references=References.ALL))
+    check_enough_steps(with_references, solved)
+    for plan, problems in ((few, solved), (with_references, unsolved), (with_references, unsolved + faulty)):
+        with pytest.raises(UserError, match="even if every sample is right, 6 examples"):
+            check_enough_steps(plan, problems)
+    with pytest.raises(UserError, match="the sham learns no references: 6 examples"):
+        check_enough_steps(replace(with_references, control=Control.SHAM), solved)
 
 
 def test_one_kept_sample_is_singular() -> None:

@@ -8,9 +8,11 @@ import re
 import threading
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from gguf import GGUFWriter
 
 from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
@@ -27,7 +29,7 @@ from halo_forge.training.raft import execute
 from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preflight, preview
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import FullSpec, RaftSpec
-from halo_forge.types import SampleKeys
+from halo_forge.types import SampleKeys, SamplingOverrides
 from halo_forge.types.events import ignore
 from halo_forge.types.plan import Download, EnginePlan
 from support.comparing import write_result
@@ -51,7 +53,7 @@ def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
 
 @pytest.fixture
 def without_weights(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: (None, EnginePlan("auto"), []))
+    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: (False, EnginePlan("auto"), []))
 
 
 @pytest.mark.usefixtures("without_weights")
@@ -63,20 +65,77 @@ def test_a_dry_run_does_not_count_the_steps_of_a_trained_cycle(tmp_path: Path) -
     assert dry_run_preview(setup).runs
 
 
-@pytest.mark.parametrize(("exporter", "left", "trials"), [("f16", 1, 1), ("f16", 0, 0), (None, 1, 0)])
-def test_a_resumed_run_tries_its_export_before_the_remaining_cycles(
+@pytest.mark.parametrize(("exporter", "left", "trials"), [("f16", 1, 1), ("f16", 0, 0), (None, 1, 1)])
+def test_a_resumed_run_tries_its_options_before_the_remaining_cycles(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, exporter: Any, left: int, trials: int
 ) -> None:
     setup = replace(set_up(tmp_path), exporter=exporter)
     setup.paths.cycle(1).root.mkdir()
     setup.paths.cycle(1).figures.touch()
     tried: list[object] = []
-    trainer: Any = None
+    trainer: Any = SimpleNamespace(listener=ignore, load_tokenizer=object)
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(left, 1))
-    monkeypatch.setattr("halo_forge.training.raft.preview._training_notes", lambda *_: ())
+    monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("auto"))
+    for notes in ("_training_notes", "_duration_notes"):
+        monkeypatch.setattr(f"halo_forge.training.raft.preview.{notes}", lambda *_: ())
     monkeypatch.setattr("halo_forge.training.raft.preview.try_training", lambda *given: tried.append(given[3]))
-    preflight(setup, preview(setup), trainer)
+    preflight(setup, trainer)
     assert tried == [exporter] * trials
+
+
+@pytest.mark.parametrize(("trained", "left"), [(["sham"], 2), (["cycle_1"], 1), (["cycle_1", "sham"], 0)])
+def test_the_sham_needs_room_again_if_a_cycle_does(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trained: list[str], left: int
+) -> None:
+    monkeypatch.setattr("halo_forge.training.raft.preview.model_bytes", lambda _: 1)
+    for name in trained:
+        (tmp_path / name).mkdir()
+        done_marker.mark_complete(tmp_path / name, [])
+    assert set_up(tmp_path, control="sham").checked_disk().trainings == left
+
+
+def test_long_prompts_are_planned_only_if_they_fit(tmp_path: Path) -> None:
+    setup = set_up(tmp_path)
+    test = tuple(replace(problem, prompt_tokens=500 * n) for n, problem in enumerate(setup.parts.test, start=1))
+    setup = replace(setup, parts=replace(setup.parts, test=test))
+    assert preview(setup, EnginePlan("auto", context=1200)).runs[0].problems == 2
+    assert "baseline: no problem fits" in refusal(preview, setup, EnginePlan("auto", context=400))
+
+
+def test_problems_with_temperature_0_have_one_observation_each(tmp_path: Path) -> None:
+    setup = set_up(tmp_path, greedy_test=False)
+    test = tuple(replace(problem, sampling=SamplingOverrides(temperature=0)) for problem in setup.parts.test)
+    (precision,) = preview(replace(setup, parts=replace(setup.parts, test=test))).precision
+    assert precision.smallest_difference == smallest_difference(precision.problems, 1)
+
+
+def set_up_for(model: Path, root: Path, **options: Any) -> Setup:
+    spec = FullSpec(model=model, output=root, **options)
+    problems, source = execute._choose_problems(spec, ignore), find_model(str(model))
+    return execute._set_up(spec, problems, source, ignore, threading.Event(), is_downloaded=True)
+
+
+def empty_gguf(file: Path, name: str = "m") -> Path:
+    writer = GGUFWriter(file, "llama")
+    writer.add_name(name)
+    writer.write_header_to_file()
+    writer.write_kv_data_to_file()
+    writer.close()
+    return file
+
+
+def test_a_gguf_file_is_compared_with_the_stored_run_without_unpacking_it(tmp_path: Path) -> None:
+    first, other = (empty_gguf(tmp_path / f"{name}.gguf", name) for name in "ab")
+    stored = set_up_for(first, tmp_path)
+    stored.paths.plan.write_text(json.dumps(stored.plan.identity()))
+    assert not set_up_for(first, tmp_path).plan.base.exists()
+    assert "other settings (base: " in refusal(set_up_for, other, tmp_path)
+
+
+@pytest.mark.parametrize("option", [{"tries": 2}, {"stop_after_code": True}])
+def test_a_dry_run_knows_whether_a_gguf_file_chats(tmp_path: Path, option: dict[str, Any]) -> None:
+    setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path, **option)
+    assert "this model gets completion prompts" in refusal(dry_run_preview, setup)
 
 
 def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -235,7 +294,7 @@ def test_later_tries_take_time(tmp_path: Path) -> None:
     def minutes(**options: Any) -> list[int]:
         setup = set_up(tmp_path, **options)
         trial = replace(FIGURES, seconds=1, speeds=Speeds(1e6, 100))
-        (note,) = _duration_notes(setup.plan, preview(setup), setup.parts, trial)
+        (note,) = _duration_notes(setup.plan, preview(setup), setup.parts, trial, 1)
         return [int(number) for number in re.findall(r"\d+", note)]
 
     assert minutes(tries=3)[0] > 2 * minutes()[0]

@@ -14,9 +14,11 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, UserError, pluralise, quote_path
+from halo_forge.models.dequantize import dequantize_gguf, unpacked_path
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.preview import missing_download
+from halo_forge.models.hub import fetch
+from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
@@ -27,7 +29,7 @@ from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs.inputs import download_model, read_ids, trainable
+from halo_forge.runs.inputs import download_model, read_ids, refuse_untrainable
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
@@ -63,7 +65,7 @@ from halo_forge.training.raft.agent import (
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import write_raft_page
-from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
+from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight
 from halo_forge.training.references import passing_references
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
@@ -114,28 +116,22 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     problems = _checked_problems(spec, listener, cancel, dry_run=False)
     # Download first: the output path depends on the resolved name.
     source = download_model(find_model(str(spec.model)), listener, cancel)
-    paths = RunPaths(_output(spec, source.name))
-    refuse_if_locked(paths.root)
-    report_path = _declare_files(spec, source, paths)
-    spec, problems = _fit_to_run(spec, problems, learned_by(source), paths, listener)
-    exporter = Exporter.of(spec, source, cancel)
-    base = trainable(source, listener, cancel)
-    plan = _plan(spec, base, problems)
-    check_engines(plan)
-    if not spec.fresh:
-        check_resumable(paths, plan, knows_base=True)
+    refuse_if_locked(_output(spec, source.name))
+    setup = _set_up(spec, problems, source, listener, cancel, is_downloaded=True)
+    plan, paths, exporter = setup.plan, setup.paths, setup.exporter
+    if (file := gguf_file(source)) is not None:
+        dequantize_gguf(file)
     if plan.is_of_earlier_release:  # its baseline had whole completions, and the phases inherit this variable
         os.environ[WHOLE_COMPLETIONS] = "1"
 
-    setup = Setup(spec, plan, source, paths, problems.parts, problems.others, exporter)
     summary = _run_cycles(setup, problems.sets[-1], started_at, listener, cancel)
 
     chosen_cycle = paths.cycle(summary["chosen_cycle"])
     if exporter is not None:
         exporter.export(chosen_cycle, listener)
-    if report_path is not None:
-        write_raft_page(report_path, summary, paths.summary)
-        listener(Note(f"report   {report_path}"))
+    if setup.page is not None:
+        write_raft_page(setup.page, summary, paths.summary)
+        listener(Note(f"report   {setup.page}"))
     records = partial(raft_records, read_run(summary), summary=paths.summary)
     track(spec.track, RunFiles.of(paths.summary), records, listener, cancel)
     results = load_results([path for path in (paths.baseline, paths.final) if path.exists()]).results
@@ -146,15 +142,32 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     """The plan of `spec`, after the checks of `execute` that need no loaded model. Raises `UserError` as that does."""
     problems = _checked_problems(spec, listener, cancel, dry_run=True)
     source = find_model(str(spec.model))
+    setup = _set_up(spec, problems, source, listener, cancel, is_downloaded=missing_download(source) is None)
+    return dry_run_preview(setup, problems.downloads)
+
+
+def _set_up(
+    spec: _Spec,
+    problems: _Problems,
+    source: ModelSource,
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    is_downloaded: bool,
+) -> Setup:
+    """Make the plan, and check it against the engines and the stored run. A GGUF file is not unpacked for that."""
+    refuse_untrainable(source)
     paths = RunPaths(_output(spec, source.name))
-    _declare_files(spec, source, paths)
-    learned = learned_by(source) if missing_download(source) is None else []
-    spec, problems = _fit_to_run(spec, problems, learned, paths, listener)
-    plan = _plan(spec, Path(), problems)  # the preview finds the base model's directory itself
+    page = _declare_files(spec, source, paths)
     exporter = Exporter.of(spec, source, cancel)
-    return dry_run_preview(
-        Setup(spec, plan, source, paths, problems.parts, problems.others, exporter), problems.downloads
-    )
+    spec, problems = _fit_to_run(spec, problems, learned_by(source) if is_downloaded else [], paths, listener)
+
+    base = (local_path(source) or fetch(str(source.hub_id))) if is_downloaded else Path()
+    plan = _plan(spec, unpacked_path(base) if base.is_file() else base, problems)
+    check_engines(plan)
+    if not spec.fresh:
+        check_resumable(paths, plan, knows_base=is_downloaded)
+    return Setup(spec, plan, source, paths, problems.parts, problems.others, exporter, page)
 
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
@@ -281,14 +294,13 @@ def _run_cycles(
     sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     trainer = Trainer(plan.processes, cancel, listener, spec.hardware_metrics, tokenizer, gguf_file(source))
-    planned = preview(setup)
-    notes = preflight(setup, planned, trainer)
+    planned = preflight(setup, trainer)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else (), started_at)
     to_train = pluralise(len(plan.train), "problem")
     listener(Note(f"{to_train} to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"))
     listener(Planned(planned))
-    for note in notes:
+    for note in planned.notes:
         listener(Note(f"plan: {note}"))
 
     tools = LlamaCppTools(None, cancel) if setup.exporter is None else setup.exporter.tools

@@ -162,7 +162,7 @@ class Cycles:
     def _rounds(self, number: int) -> Rounds | None:
         """How cycle `number` draws its samples, given those of the earlier cycles; ``None`` if it draws all."""
         plan = self.plan
-        if plan.is_of_earlier_release or plan.settings.max_tries > 1:  # later tries wait for all first ones
+        if not plan.draws_in_rounds:
             return None
         earlier = self.candidates(number, up_to=number - 1)
         programs: dict[str, set[str]] = {name: set() for name in plan.train}

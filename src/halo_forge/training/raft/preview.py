@@ -17,7 +17,8 @@ from typing import Any
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models import gguf
-from halo_forge.models.hub import fetch
+from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, find_model, open_engine
@@ -25,7 +26,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads, with_unjudgeable_warning
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import plan_episodes
-from halo_forge.runs.inputs import refuse_untrainable
+from halo_forge.runs.inputs import MIN_ANSWER_TOKENS
 from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request, estimated_tokens
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
@@ -42,14 +43,14 @@ from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
-from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
+from halo_forge.training.raft.agent import check_tool_calling, solver_of, student_sampling
 from halo_forge.training.raft.loop import is_drawn
 from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
-from halo_forge.training.resume import check_resumable, with_outdated_samples
+from halo_forge.training.resume import with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.training.teacher import for_teacher, teacher_errors
-from halo_forge.training.trial import check_enough_steps, try_training
+from halo_forge.training.trial import check_enough_steps, most_examples, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
@@ -71,14 +72,22 @@ class Setup:
     parts: Split
     others: Mapping[str, ProblemSet]
     exporter: Exporter | None
+    page: Path | None = None  # the HTML report
+
+    def check_steps(self) -> None:
+        """`check_enough_steps`, unless a cycle was trained. Later cycles can keep more than the first."""
+        if self.spec.fresh or not self.paths.cycle(1).figures.exists():
+            check_enough_steps(self.plan, self.parts.train)
 
     def checked_disk(self) -> DiskNeeds:
         """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
         plan, paths = self.plan, self.paths
         trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
-        if plan.control is not None:
-            trainings.append(paths.sham)
         finished = [] if self.spec.fresh else [training for training in trainings if is_complete(training.root)]
+        if plan.control is not None:
+            if finished == trainings and is_complete(paths.sham.root):  # it is trained again with any cycle
+                finished.append(paths.sham)
+            trainings.append(paths.sham)
         keep, merged = KeepMerged(self.spec.keep_merged), sum(map(has_merged_weights, finished))
 
         disk = DiskNeeds(len(trainings) - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)
@@ -101,7 +110,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
         agent = solver_of(replace(plan, settings=RunSettings(**settings))).agent  # a teacher has its own prices
-        judgeable = [problem for problem in problems if problem.fault is None]
+        judgeable = [problem for problem in _fitting(title, problems, engine.context) if problem.fault is None]
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
         trainings = {"dev": [CyclePaths(output.parent)], "final": cycles, "sham": [*cycles, paths.sham]}
         is_kept = not fresh and all(is_complete(training.root) for training in trainings.get(output.stem, ()))
@@ -141,6 +150,15 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     return DryRun(tuple(run for run in phases() if run.problems), _precision(plan, paths, parts.test))
 
 
+def _fitting(title: str, problems: Sequence[Problem], context: int | None) -> Sequence[Problem]:
+    """The problems that `fitting_problems` will leave to a phase. Raises `UserError` if there are none."""
+    room = math.inf if context is None else context - MIN_ANSWER_TOKENS
+    fitting = [problem for problem in problems if not problem.prompt_tokens or problem.prompt_tokens <= room]
+    if problems and not fitting:
+        raise UserError(f"{title}: no problem fits the context of {context:,} tokens; give shorter problems")
+    return fitting
+
+
 def _is_sampled(output: Path, plan: Plan, paths: RunPaths) -> bool:
     """Whether a phase will generate nothing more. A cycle repeats its failed requests only until it keeps samples."""
     cycle_of = {paths.cycle(number).samples: number for number in range(1, plan.cycles + 1)}
@@ -153,7 +171,7 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
         return ()
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
-    is_greedy = why_not_greedy(plan, paths) is None
+    is_greedy = why_not_greedy(plan, paths) is None or all(problem.sampling.temperature == 0 for problem in test)
     samples = (1 if is_greedy else plan.tested.samples) * (len(test) // concepts)
     return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
@@ -173,80 +191,72 @@ def _plan_engine(
         return engine_plan(engine), []
 
 
-def _plan_student(
-    source: ModelSource, plan: Plan, problems: Sequence[Problem]
-) -> tuple[Path | None, EnginePlan, list[Download]]:
-    """The directory of the weights (``None`` until downloaded or unpacked), and what `_plan_engine` returns."""
-    refuse_untrainable(source)
-    check_engines(plan)
+def _plan_student(setup: Setup) -> tuple[bool, EnginePlan, list[Download]]:
+    """Whether `Plan.base` has the weights already, and what `_plan_engine` returns."""
+    plan, source = setup.plan, setup.source
     if (download := missing_download(source)) is not None:
-        return None, EnginePlan(plan.settings.engine), [download]
+        return False, EnginePlan(plan.settings.engine), [download]
     if (file := gguf_file(source)) is not None:  # it is unpacked only when the run starts
-        return None, EnginePlan(plan.settings.engine, context=gguf.read_header(file).context_length), []
-    base = local_path(source) or fetch(str(source.hub_id))
-    tokenizer = partial(load_tokenizer, base, student_sampling(plan))
-    return base, _checked_student(replace(plan, base=base), problems, tokenizer), []
+        header = gguf.read_header(file)
+        _check_style(plan, GgufPrompts(file, header, LlamaOptions(), student_sampling(plan)).choice.style)
+        return False, EnginePlan(plan.settings.engine, context=header.context_length), []
+    return True, _checked_student(setup, partial(load_tokenizer, plan.base, student_sampling(plan))), []
 
 
-def _checked_student(plan: Plan, problems: Sequence[Problem], tokenizer: Callable[[], PromptTokenizer]) -> EnginePlan:
-    """The engine's plan for `plan.base`. Raises `UserError` if that model can't be sampled as the run requires."""
+def _checked_student(setup: Setup, tokenizer: Callable[[], PromptTokenizer]) -> EnginePlan:
+    """The engine's plan for `Plan.base`. Raises `UserError` if that model can't be sampled as the run requires."""
+    plan, parts = setup.plan, setup.parts
     if student_sampling(plan).offers_tools:  # the file for llama.cpp is not written yet
         check_tool_calling(plan, tokenizer())
         return EnginePlan(plan.settings.engine)
 
+    others = (problem for other in setup.others.values() for problem in other.problems)
+    problems = (*parts.train, *parts.dev, *parts.test, *others)  # an engine may size its context by them
     engine, _ = _plan_engine(plan, find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
-    style = tokenizer().style  # loading it refuses a model that does not chat, if an agent needs that
-    if plan.stop_after_code and style is not PromptStyle.CHAT:
-        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
+    _check_style(plan, tokenizer().style)  # loading it refuses a model that does not chat, if an agent needs that
     return engine
 
 
-def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRun:
-    """The `preview` with engines and downloads, after the checks that need no loaded model.
+def _check_style(plan: Plan, style: PromptStyle) -> None:
+    if plan.stop_after_code and style is not PromptStyle.CHAT:
+        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
 
-    `plan.base` is not used, because the weights may not be downloaded yet.
-    """
-    plan, source, paths, parts, fresh = setup.plan, setup.source, setup.paths, setup.parts, setup.spec.fresh
-    base, student, downloads = _plan_student(source, plan, (*parts.train, *parts.dev, *parts.test))
+
+def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRun:
+    """The `preview` with engines and downloads, after the checks that need no loaded model."""
+    plan, paths, parts = setup.plan, setup.paths, setup.parts
+    has_weights, student, downloads = _plan_student(setup)
     teacher = _UNKNOWN_ENGINE
-    if plan.teacher is not None and (fresh or not _is_sampled(paths.cycle(1).samples, plan, paths)):
-        style = plan.settings.prompt_style if base is None else load_tokenizer(base, student_sampling(plan)).style
+    if plan.teacher is not None and (setup.spec.fresh or not _is_sampled(paths.cycle(1).samples, plan, paths)):
+        style = load_tokenizer(plan.base, student_sampling(plan)).style if has_weights else plan.settings.prompt_style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
         with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
             teacher_source = find_model(plan.teacher.model, settings.engine)
             teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
         downloads += missing
-    if fresh or not paths.cycle(1).figures.exists():  # as in `preflight`
-        check_enough_steps(plan)
-    notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
-    if base is not None:
-        setup = replace(setup, plan=replace(plan, base=base))
-        notes = _training_notes(setup.plan, parts, setup.checked_disk())
-    if not fresh:
-        check_resumable(paths, setup.plan, knows_base=base is not None)
+    setup.check_steps()
+    notes: tuple[str, ...] = (f"memory and disk space are not known until {setup.source.name} is here as safetensors",)
+    if has_weights:
+        notes = _training_notes(plan, parts, setup.checked_disk())
     planned = preview(setup, student, teacher)
     first, *later = planned.runs
     return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later), notes=notes)
 
 
-def preflight(setup: Setup, planned: DryRun, trainer: Trainer) -> tuple[str, ...]:
-    """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
-    plan, paths, parts = setup.plan, setup.paths, setup.parts
-    if not setup.spec.fresh and paths.cycle(1).figures.exists():  # the model has been sampled and trained already
-        disk = setup.checked_disk()
-        if setup.exporter is not None and disk.trainings:  # --export may have been added since
-            try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
-        return _training_notes(plan, parts, disk)
-
+def preflight(setup: Setup, trainer: Trainer) -> DryRun:
+    """Check now whatever could otherwise fail only after the sampling. Returns the `preview`, with its notes."""
+    plan, parts = setup.plan, setup.parts
     assert trainer.load_tokenizer is not None
     with waiting(trainer.listener, "checking the model"):
-        _checked_student(plan, parts.train, trainer.load_tokenizer)
         disk = setup.checked_disk()
-        check_enough_steps(plan)
+        if not disk.trainings:
+            return preview(setup)
+        planned = preview(setup, _checked_student(setup, trainer.load_tokenizer))
+        setup.check_steps()
         notes = _training_notes(plan, parts, disk)
 
-    trial = try_training(trainer, plan.base, plan.training, setup.exporter, paths.root, disk)
-    return notes + _duration_notes(plan, planned, parts, trial)
+    trial = try_training(trainer, plan.base, plan.training, setup.exporter, setup.paths.root, disk)
+    return replace(planned, notes=notes + _duration_notes(plan, planned, parts, trial, disk.trainings))
 
 
 def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:
@@ -277,14 +287,13 @@ def _longest_example(plan: Plan, problems: Sequence[Problem]) -> int:
     return min(TEMPLATE_TOKENS + prompt_bytes // BYTES_PER_TOKEN + tries * answer, context_length(plan.base))
 
 
-def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: TrainFigures) -> tuple[str, ...]:
+def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: TrainFigures, trainings: int) -> tuple[str, ...]:
     """How long the run may take. That mostly depends on the answers' length and on how many pass, so it is a range."""
     if trial.speeds is None or plan.settings.is_agent:  # an agent's time goes into its commands
         return ()
     sampling = student_sampling(plan)
     runs = [run for run in planned.runs if run.title != _TEACHER_PHASE and run.completion_tokens]
     prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + TEMPLATE_TOKENS
-    trainings = plan.cycles + (plan.control is not None)
 
     # The trial has loaded, checked and saved a model. A phase of sampling does about half of that.
     fixed_s = trial.seconds * (trainings + len(runs) / 2)
@@ -294,7 +303,7 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: TrainFigur
     for share in _USED_SHARES:
         answer = share * fmean(sampling.of(problem).max_total_tokens for problem in parts.train)
         generated = share * sum(run.completion_tokens or 0 for run in runs)
-        examples = math.ceil(share * plan.most_examples)
+        examples = math.ceil(share * most_examples(plan, parts.train))
         trained = trainings * plan.training.total_steps(examples) * plan.training.batch * (prompt + answer)
         seconds = fixed_s + generated / trial.speeds.generating + trained / (trial.speeds.training * plan.processes)
         bounds.append(seconds / 60)
