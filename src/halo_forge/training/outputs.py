@@ -62,8 +62,8 @@ def phase_outputs(result: Path) -> list[Output]:
     return [*run_outputs(result), *official_outputs(result), Output(phase_record(result), lines_with("samples"))]
 
 
-def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
-    """The files of a RAFT run, with those of the cycles that exist."""
+def raft_outputs(paths: RunPaths, *, exports: bool, cycles: int = 0) -> list[Output]:
+    """The files of a RAFT run, with those of its first `cycles` and of all that exist."""
     plan = Output(paths.plan, document_with("base", "train", "cycles", "drawn"))
     outputs = [
         plan,
@@ -79,8 +79,9 @@ def raft_outputs(paths: RunPaths, *, exports: bool) -> list[Output]:
     for test in paths.tests():
         results += [test.baseline, test.final, test.sham_result]
 
-    cycles = [CyclePaths(folder) for folder in sorted(paths.root.glob("*")) if _CYCLE_NAME.fullmatch(folder.name)]
-    for cycle in (*cycles, paths.sham):
+    folders = {folder for folder in paths.root.glob("*") if _CYCLE_NAME.fullmatch(folder.name)}
+    folders |= {paths.cycle(number).root for number in range(1, cycles + 1)}
+    for cycle in (*map(CyclePaths, sorted(folders)), paths.sham):
         outputs.append(Output(cycle.root, beside(plan), is_folder=True))
         outputs.append(Output(cycle.selection, document_with("kept", "dropped")))
         outputs += training_outputs(cycle, exports=exports)

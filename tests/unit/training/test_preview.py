@@ -346,3 +346,32 @@ def test_an_agents_configuration_cannot_be_a_pipe(tmp_path: Path, monkeypatch: p
     monkeypatch.chdir(tmp_path)
     os.mkfifo("pipe")
     assert "can't be a pipe" in refusal(checked_problems, monkeypatch, agent_config="pipe")
+
+
+def test_the_report_cannot_take_the_place_of_a_later_cycle(tmp_path: Path) -> None:
+    model = empty_gguf(tmp_path / "m.gguf")
+    assert "would both write" in refusal(set_up_for, model, tmp_path, html=tmp_path / "cycle_2")
+
+
+def test_the_base_of_a_teachers_adapter_is_an_input(tmp_path: Path) -> None:
+    base, adapter = tmp_path / "out/cycle_1/final_model", tmp_path / "lora"
+    base.mkdir(parents=True)
+    adapter.mkdir()
+    (base / "config.json").write_text("{}")
+    (adapter / "adapter_config.json").write_text(json.dumps({"base_model_name_or_path": str(base)}))
+    assert base in execute._files_of(find_model(str(adapter)))
+    said = refusal(set_up_for, empty_gguf(tmp_path / "m.gguf"), tmp_path / "out", teacher=adapter, fresh=True)
+    assert "which is an input" in said
+
+
+def test_a_new_runs_folder_is_not_named_after_the_home_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", "/home/ada")
+    spec = FullSpec(model="m", prompts="/home/ada/p.jsonl")
+    assert "ada" not in execute._output(spec, "m").name
+
+    (earlier := Path("results/full-m--home-ada-p.jsonl")).mkdir(parents=True)
+    RunPaths(earlier).plan.touch()
+    assert execute._output(spec, "m") == earlier

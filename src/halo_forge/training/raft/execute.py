@@ -9,11 +9,13 @@ import os
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, UserError, pluralise, quote_path
+from halo_forge._util.privacy import without_home
+from halo_forge.errors import HOW_TO_RESUME, ModelError, PhaseFailed, UserError, pluralise, quote_path
 from halo_forge.models.dequantize import dequantize_gguf, unpacked_path
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
@@ -172,19 +174,25 @@ def _set_up(
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
     """Check what the run reads and writes. Returns the path of its HTML report, if it has one."""
-    reads = [source.path, spec.prompts, spec.only, spec.agent_config, spec.agent_program]
+    reads = [*_files_of(source), spec.prompts, spec.only, spec.agent_config, spec.agent_program]
     if (teacher := spec.chosen_teacher()) is not None:
-        reads.append(find_model(teacher.model, teacher.settings.engine).path)
+        reads += _files_of(find_model(teacher.model, teacher.settings.engine))
     if isinstance(spec, FullSpec):
         reads += [spec.train_prompts, spec.train_only, *spec.also_test]
-    if source.path is not None and missing_download(source) is None and source.path.is_dir():
-        reads += resolve(source.path).directories
 
     check_writable(paths.root, str(paths.root))
     page = page_output(spec.html, creates=paths.root)
-    declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
+    declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None, cycles=spec.cycles), page])
     check_movable(paths.root, raft_outputs(paths, exports=False) if spec.fresh else ())
     return path_of(page)
+
+
+def _files_of(model: ModelSource) -> list[Path | None]:
+    """A model's file, or its directory with those of an adapter's bases."""
+    with suppress(ModelError):  # loading the model reports that, and a teacher may not be needed any more
+        if model.path is not None and model.path.is_dir() and missing_download(model) is None:
+            return [model.path, *resolve(model.path).directories]
+    return [model.path]
 
 
 def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> _Problems:
@@ -381,7 +389,9 @@ def _output(spec: _Spec, model_name: str) -> Path:
         return Path(spec.output)
     if isinstance(spec, RaftSpec):
         return Path("models", "raft")
-    return Path("results", f"full-{safe_name(model_name, str(spec.prompts))}")
+    typed = str(spec.prompts)
+    earlier, folder = (Path("results", f"full-{safe_name(model_name, name)}") for name in (typed, without_home(typed)))
+    return earlier if os.path.exists(RunPaths(earlier).plan) else folder  # the summary has this name, and is published
 
 
 def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
