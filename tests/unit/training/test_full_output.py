@@ -12,10 +12,12 @@ import pytest
 from halo_forge.cli.commands.training import FullOptions
 from halo_forge.cli.handlers.training import run_raft
 from halo_forge.errors import PhaseFailed, UserError
+from halo_forge.models.registry import ModelSource
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.runs import fields, publish
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
+from halo_forge.training.raft.preview import preview
 from support.raft_summaries import SUMMARY, summary
 
 
@@ -29,8 +31,8 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The run is replaced by one that is there; what would take a while is listed when it begins."""
     begun: list[str] = []
 
-    def trainable(*_: object) -> Path:
-        begun.append("unpacking")
+    def fetch(*_: object) -> Path:
+        begun.append("fetching")
         return Path("base")
 
     def run(cycles: Any, resumed: int) -> Any:
@@ -40,11 +42,9 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         return summary()
 
     monkeypatch.setattr(execute, "check_installed", lambda: None)
-    monkeypatch.setattr(
-        execute, "find_model", lambda *_: SimpleNamespace(name="m", engine="", path=None, built_in=None, hub_gguf=None)
-    )
-    monkeypatch.setattr(execute, "preflight", lambda *_: ())
-    monkeypatch.setattr(execute, "trainable", trainable)
+    monkeypatch.setattr(execute, "find_model", lambda *_: ModelSource("m", engine=""))
+    monkeypatch.setattr(execute, "preflight", lambda setup, _: preview(setup))
+    monkeypatch.setattr(execute, "fetch", fetch)
     monkeypatch.setattr(execute, "run", run)
     monkeypatch.setattr(execute, "gguf_file", lambda *_: None)
     return begun
@@ -78,7 +78,7 @@ def test_the_end_of_a_run(
     monkeypatch.setattr(publish, "post", lambda tracker, record, cancel: logged.append(record))
     monkeypatch.chdir(tmp_path)
     run_raft(request(tmp_path / "out", html="page.html", track=["wandb"]))
-    assert slow == ["unpacking", "training"]
+    assert slow == ["fetching", "training"]
     out, err = capsys.readouterr()
     assert "Headroom" in out
     assert f"summary  {tmp_path / 'out' / 'summary.json'}" in out
