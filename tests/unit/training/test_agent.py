@@ -9,15 +9,17 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import ProblemFileError, UserError
+from halo_forge.errors import ModelError, ProblemFileError, UserError
+from halo_forge.models.llamacpp.engine import _TOOL_ADVICE
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.results.raft_run import Dropped
 from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.training.episodes import episode_conversations
+from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.plan import RunPaths
-from halo_forge.training.raft.agent import check_engines, solver_of, with_default_agent
+from halo_forge.training.raft.agent import as_gguf, check_engines, solver_of, with_default_agent
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.resume import stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
@@ -79,8 +81,22 @@ def test_engines_that_do_not_suit_tool_calls_are_refused(settings: dict[str, Any
 
 def test_llama_cpp_samples_only_a_student_that_calls_tools() -> None:
     check_engines(replace(PLAN, settings=spec(agent=True, engine="llamacpp").phase_settings()))
-    with pytest.raises(UserError, match=r"--engine llamacpp: .* leave it out"):
-        check_engines(replace(PLAN, settings=spec(engine="llamacpp").phase_settings()))
+    for engine in ("llamacpp", "openai", "bogus"):
+        with pytest.raises(UserError, match=rf"--engine {engine}: .* leave it out"):
+            check_engines(replace(PLAN, settings=spec(engine=engine).phase_settings()))
+
+
+def test_a_scripted_teacher_is_no_agent() -> None:
+    chosen = spec(agent_format="text", teacher="scripted:a.jsonl")
+    with pytest.raises(UserError, match="--teacher: a scripted model can't be an agent"):
+        check_engines(replace(PLAN, settings=chosen.phase_settings(), teacher=chosen.chosen_teacher()))
+
+
+def test_a_student_is_not_advised_a_template_that_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Exporter, "write", lambda *_: None)
+    unused: Any = None
+    with pytest.raises(ModelError, match=r"tools as chat_template\.jinja"), as_gguf(unused, unused, tmp_path, tmp_path):
+        raise ModelError(_TOOL_ADVICE)
 
 
 @pytest.mark.parametrize("option", ["agent_config", "agent_program"])
@@ -196,6 +212,12 @@ def commit(order: int, repository: str = "mine") -> Problem:
     return replace(project(name, {}), prompt="Fix a bug", solution=f"patch of {name}", metadata=metadata)
 
 
+def cloned(order: int, folder: str, origin: str, path: str = "a.py") -> Problem:
+    """A commit that changes `path`."""
+    before, after = (Tree({path: f"x = {value}".encode()}) for value in (10 * order, 10 * order + 1))
+    return replace(commit(order, folder), project=commit_project(before, before, after, "true", Commit(origin)))
+
+
 def instance(name: str, repository: str) -> Problem:
     work = Instance(name, repository, "a" * 40, "", "", (), (), "pytest")
     return replace(problem(name, name), instance=work, metadata={"repository": repository})
@@ -221,6 +243,8 @@ def test_a_cherry_pick_of_a_test_commit_is_not_trained_on() -> None:
 
 
 F, G = "def f():\n    return 1\n", "def g():\n    return 2\n"
+GREETING = 'def g():\n    return "Grüße"\n'
+IN_LATIN_1 = Project(Tree({"m.py": GREETING.encode("latin-1")}), ("m.py",), "true")
 UNSOLVED = project("held", {"a.py": "", "same.txt": "x"}, reference={"a.py": F, "same.txt": "x"})
 TWO_FILES = project("held", {"a.py": "", "b.py": ""}, reference={"a.py": F, "b.py": G})
 
@@ -243,6 +267,10 @@ TWO_FILES = project("held", {"a.py": "", "b.py": ""}, reference={"a.py": F, "b.p
         (project("p", {"a.py": F}), project("held", {"a.py": F}, reference={"a.py": F}), False),  # nothing to change
         (project("p", {"m.py": G.replace("\n", "\r\n").rstrip()}), function("g", G, G), True),
         (project("p", {"other.py": G}), function("g", G, G), False),
+        (replace(problem("p", "p"), project=IN_LATIN_1), function("g", GREETING, GREETING), True),
+        (cloned(2, "copy", "first"), cloned(1, "app", "first"), True),
+        (cloned(2, "app", "shallow"), cloned(1, "app", "first"), True),
+        (cloned(2, "app", "other", "b.py"), cloned(1, "app", "first"), False),
         (commit(1), commit(1), False),
         (commit(1, "o/a"), instance("b", "o/a"), True),
         (instance("a", "o/a"), UNSOLVED, False),

@@ -8,15 +8,19 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, UserError, pluralise, quote_path
+from halo_forge._util.privacy import without_home
+from halo_forge.errors import HOW_TO_RESUME, ModelError, PhaseFailed, UserError, pluralise, quote_path
+from halo_forge.models.dequantize import dequantize_gguf, unpacked_path
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.preview import missing_download
+from halo_forge.models.hub import fetch
+from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
@@ -27,7 +31,7 @@ from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs.inputs import download_model, read_ids, trainable
+from halo_forge.runs.inputs import download_model, read_ids, refuse_untrainable
 from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
@@ -53,20 +57,26 @@ from halo_forge.training.held_out import (
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, check_installed, missing_packages
 from halo_forge.training.plan import FOR_OTHER_LANGUAGE, RULES_REVISION, Plan, RunPaths, Sampling, TestSet
-from halo_forge.training.raft.agent import as_gguf, check_engines, student_sampling, with_default_agent
+from halo_forge.training.raft.agent import (
+    as_gguf,
+    check_agent_program,
+    check_engines,
+    student_sampling,
+    with_default_agent,
+)
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import write_raft_page
-from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
+from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight
 from halo_forge.training.references import passing_references
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
 from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note, Planned, ignore, without_events
-from halo_forge.types.plan import DryRun
+from halo_forge.types.plan import Download, DryRun
 from halo_forge.version import PROMPT_REVISION
 
 _DEMO_MAX_TOKENS = 1024  # some reference solutions of the set "demo" exceed the default limit
@@ -83,6 +93,7 @@ class _Problems:
         sets: the sets that were loaded.
         train_prompts: the name of the set to train on, if that is not a part of ``--prompts``.
         others: the sets of ``--also-test``, as they were typed.
+        downloads: what judging them has to download or build; only a dry run finds that out.
         revision: the `Plan.revision` under which the problems are held out.
     """
 
@@ -90,6 +101,7 @@ class _Problems:
     parts: Split
     train_prompts: str | None = None
     others: Mapping[str, ProblemSet] = field(default_factory=dict)
+    downloads: Sequence[Download] = ()
     revision: int = RULES_REVISION
 
 
@@ -106,28 +118,22 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     problems = _checked_problems(spec, listener, cancel, dry_run=False)
     # Download first: the output path depends on the resolved name.
     source = download_model(find_model(str(spec.model)), listener, cancel)
-    paths = RunPaths(_output(spec, source.name))
-    refuse_if_locked(paths.root)
-    report_path = _declare_files(spec, source, paths)
-    spec, problems = _fit_to_run(spec, problems, learned_by(source), paths, listener)
-    exporter = Exporter.of(spec, source, cancel)
-    base = trainable(source, listener, cancel)
-    plan = _plan(spec, base, problems)
-    check_engines(plan)
-    if not spec.fresh:
-        check_resumable(paths, plan, knows_base=True)
+    refuse_if_locked(_output(spec, source.name))
+    setup = _set_up(spec, problems, source, listener, cancel, is_downloaded=True)
+    plan, paths, exporter = setup.plan, setup.paths, setup.exporter
+    if (file := gguf_file(source)) is not None:
+        dequantize_gguf(file)
     if plan.is_of_earlier_release:  # its baseline had whole completions, and the phases inherit this variable
         os.environ[WHOLE_COMPLETIONS] = "1"
 
-    setup = Setup(spec, plan, source, paths, problems.parts, problems.others, exporter)
     summary = _run_cycles(setup, problems.sets[-1], started_at, listener, cancel)
 
     chosen_cycle = paths.cycle(summary["chosen_cycle"])
     if exporter is not None:
         exporter.export(chosen_cycle, listener)
-    if report_path is not None:
-        write_raft_page(report_path, summary, paths.summary)
-        listener(Note(f"report   {report_path}"))
+    if setup.page is not None:
+        write_raft_page(setup.page, summary, paths.summary)
+        listener(Note(f"report   {setup.page}"))
     records = partial(raft_records, read_run(summary), summary=paths.summary)
     track(spec.track, RunFiles.of(paths.summary), records, listener, cancel)
     results = load_results([path for path in (paths.baseline, paths.final) if path.exists()]).results
@@ -138,43 +144,79 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     """The plan of `spec`, after the checks of `execute` that need no loaded model. Raises `UserError` as that does."""
     problems = _checked_problems(spec, listener, cancel, dry_run=True)
     source = find_model(str(spec.model))
+    setup = _set_up(spec, problems, source, listener, cancel, is_downloaded=missing_download(source) is None)
+    return dry_run_preview(setup, problems.downloads)
+
+
+def _set_up(
+    spec: _Spec,
+    problems: _Problems,
+    source: ModelSource,
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    is_downloaded: bool,
+) -> Setup:
+    """Make the plan, and check it against the engines and the stored run. A GGUF file is not unpacked for that."""
+    refuse_untrainable(source)
     paths = RunPaths(_output(spec, source.name))
-    _declare_files(spec, source, paths)
-    learned = learned_by(source) if missing_download(source) is None else []
-    spec, problems = _fit_to_run(spec, problems, learned, paths, listener)
-    plan = _plan(spec, Path(), problems)  # the preview finds the base model's directory itself
+    page = _declare_files(spec, source, paths)
     exporter = Exporter.of(spec, source, cancel)
-    return dry_run_preview(Setup(spec, plan, source, paths, problems.parts, problems.others, exporter))
+    spec, problems = _fit_to_run(spec, problems, learned_by(source) if is_downloaded else [], paths, listener)
+
+    base = (local_path(source) or fetch(str(source.hub_id))) if is_downloaded else Path()
+    plan = _plan(spec, unpacked_path(base) if base.is_file() else base, problems)
+    check_engines(plan)
+    if not spec.fresh:
+        check_resumable(paths, plan, knows_base=is_downloaded)
+    return Setup(spec, plan, source, paths, problems.parts, problems.others, exporter, page)
 
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
     """Check what the run reads and writes. Returns the path of its HTML report, if it has one."""
-    reads = [source.path, spec.prompts, spec.only, spec.agent_config, spec.agent_program]
+    reads = [*_files_of(source), spec.prompts, spec.only, spec.agent_config, spec.agent_program]
     if (teacher := spec.chosen_teacher()) is not None:
-        reads.append(find_model(teacher.model, teacher.settings.engine).path)
+        reads += _files_of(find_model(teacher.model, teacher.settings.engine))
     if isinstance(spec, FullSpec):
         reads += [spec.train_prompts, spec.train_only, *spec.also_test]
-    if source.path is not None and missing_download(source) is None and source.path.is_dir():
-        reads += resolve(source.path).directories
 
     check_writable(paths.root, str(paths.root))
     page = page_output(spec.html, creates=paths.root)
-    declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None), page])
+    declare(reads=reads, writes=[*raft_outputs(paths, exports=spec.export is not None, cycles=spec.cycles), page])
     check_movable(paths.root, raft_outputs(paths, exports=False) if spec.fresh else ())
     return path_of(page)
+
+
+def _files_of(model: ModelSource) -> list[Path | None]:
+    """A model's file, or its directory with those of an adapter's bases."""
+    with suppress(ModelError):  # loading the model reports that, and a teacher may not be needed any more
+        if model.path is not None and model.path.is_dir() and missing_download(model) is None:
+            return [model.path, *resolve(model.path).directories]
+    return [model.path]
 
 
 def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> _Problems:
     """The run's problems, after checking their judges, the training packages, and the teacher's options."""
     further_sets = (spec.train_prompts, *spec.also_test) if isinstance(spec, FullSpec) else ()
-    for file in map(str, filter(None, (spec.prompts, *further_sets))):
+    for file in map(str, filter(None, (spec.prompts, *further_sets, spec.agent_config, spec.agent_program))):
         if is_special_file(file):
             raise UserError(f"each phase reads {quote_path(file)} again, so it can't be a pipe; give a regular file")
     problems = _choose_problems(spec, listener)
     check_only = dry_run or bool(missing_packages())  # skip the slow set-up if training can't run anyway
-    for problem_set in problems.sets:  # check now: a stored run's judging settings can't be corrected later
-        with open_judging(problem_set, spec, listener, cancel, dry_run=check_only):
-            pass
+    downloads: list[Download] = []
+
+    def checked(problem_set: ProblemSet, settings: _Spec) -> Sequence[Problem]:
+        """The problems with the faults that their set-up finds. A stored run's judging can't be corrected later."""
+        with open_judging(problem_set, settings, listener, cancel, dry_run=check_only) as judging:
+            # A real run starts the program in its first phase.
+            check_agent_program(spec, judging, start=dry_run and problem_set is problems.sets[0])
+            if dry_run and spec.cluster is None:
+                downloads.extend(judging.tasks.downloads(judging.problems.problems))
+            return judging.problems.problems
+
+    faulty = {problem.hash: problem for one in problems.sets for problem in checked(one, spec) if problem.fault}
+    parts = problems.parts
+    marked = (tuple(faulty.get(p.hash, p) for p in part) for part in (parts.train, parts.dev, parts.test))
     others = {}
     for name in map(str, spec.also_test if isinstance(spec, FullSpec) else ()):
         other = load_problems(name)
@@ -182,15 +224,14 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
             other = adapted
         reject_infilling_problems(other.problems, "--also-test")
         settings = spec if _same_language(other, problems) else spec.model_copy(update=FOR_OTHER_LANGUAGE)
-        with open_judging(other, settings, listener, cancel, dry_run=check_only) as judging:
-            judgeable = without_faults(judging.problems.problems, f"--also-test {name}", listener)
+        judgeable = without_faults(checked(other, settings), f"--also-test {name}", listener)
         if not judgeable:
             raise UserError(f"--also-test {name}: no problem can be judged; see why with halo-forge data check")
         others[name] = other.only([problem.id for problem in judgeable])
     check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
         teacher.check()
-    return replace(problems, others=others)
+    return replace(problems, parts=Split(*marked), others=others, downloads=downloads)
 
 
 def _same_language(other: ProblemSet, problems: _Problems) -> bool:
@@ -261,14 +302,13 @@ def _run_cycles(
     sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
     trainer = Trainer(plan.processes, cancel, listener, spec.hardware_metrics, tokenizer, gguf_file(source))
-    planned = preview(setup)
-    notes = preflight(setup, planned, trainer)
+    planned = preflight(setup, trainer)
 
     resume_count = claim(paths, plan, raft_outputs(paths, exports=False) if spec.fresh else (), started_at)
     to_train = pluralise(len(plan.train), "problem")
     listener(Note(f"{to_train} to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"))
     listener(Planned(planned))
-    for note in notes:
+    for note in planned.notes:
         listener(Note(f"plan: {note}"))
 
     tools = LlamaCppTools(None, cancel) if setup.exporter is None else setup.exporter.tools
@@ -349,7 +389,9 @@ def _output(spec: _Spec, model_name: str) -> Path:
         return Path(spec.output)
     if isinstance(spec, RaftSpec):
         return Path("models", "raft")
-    return Path("results", f"full-{safe_name(model_name, str(spec.prompts))}")
+    typed = str(spec.prompts)
+    earlier, folder = (Path("results", f"full-{safe_name(model_name, name)}") for name in (typed, without_home(typed)))
+    return earlier if os.path.exists(RunPaths(earlier).plan) else folder  # the summary has this name, and is published
 
 
 def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
