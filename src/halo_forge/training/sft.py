@@ -14,7 +14,6 @@ from itertools import groupby, islice
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
-from halo_forge._util.files import is_of_a_run
 from halo_forge.errors import StoreError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
@@ -25,7 +24,6 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
@@ -45,7 +43,7 @@ from halo_forge.training.plan import PLAN, CyclePaths
 from halo_forge.training.references import passing_references
 from halo_forge.training.resources import DiskNeeds, model_bytes
 from halo_forge.training.result import TrainingResult
-from halo_forge.training.sft_data import as_problem_set, read_data
+from halo_forge.training.sft_data import as_problem_set, check_data, read_data
 from halo_forge.training.sft_rows import Columns
 from halo_forge.training.spec import SftSpec
 from halo_forge.training.summary import measured_training, training_figures
@@ -79,6 +77,8 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     check_installed()
     paths = SftPaths(Path(spec.output))
     _refuse_other_uses(paths.root)
+    if spec.fresh or not done_marker.is_complete(paths.root):
+        check_data(str(spec.data), names_columns=bool(spec.prompt_columns))
     source = download_model(find_model(str(spec.model)), listener, cancel)  # another file may stand in for it
     base = trainable(source, listener, cancel)
     outputs = training_outputs(paths, exports=spec.export is not None)
@@ -125,9 +125,6 @@ def _train(
     cancel: threading.Event,
 ) -> JSONObject:
     """Read the data and train on it. Returns the metrics for ``sft.json``."""
-    if is_of_a_run(str(spec.data)) or starts_like_result(Path(spec.data)):
-        raise UserError(f"--data {spec.data} is the output of a run; write training data with halo-forge data export")
-
     paths = SftPaths(Path(spec.output))
     check_writable(paths.root, str(paths.root))
     done_marker.refuse_if_locked(paths.root)
@@ -227,9 +224,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     advice = "choose another --output, or keep it aside with --fresh"
     try:
         record = json.loads(paths.record.read_bytes())
-        has_lost_hash = record["asked"].get("data_sha256") and not requested.get("data_sha256")
-        if has_lost_hash and record["asked"]["data"] == requested["data"] and not os.path.exists(requested["data"]):
-            raise UserError(f"{requested['data']}: no such file; give the file that {paths.root} was trained on")
+        if record["asked"].get("data_sha256") and not requested["data_sha256"]:  # a missing file is no other setting
+            check_data(requested["data"])
         changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:

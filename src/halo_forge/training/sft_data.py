@@ -16,12 +16,13 @@ import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, ValidationError
 from pydantic_core import PydanticCustomError
 
-from halo_forge._util.files import Record, Source, open_file, read_records, stem
+from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_records, stem
 from halo_forge._util.tables import without_null
 from halo_forge.errors import (
     ProblemFileError,
@@ -41,6 +42,7 @@ from halo_forge.problems.fields import Characters, StrictRecord, Text, error_mes
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.registry import is_known_set
 from halo_forge.problems.rows import TEST_COLUMNS, has_tests
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.training.conversations import (
     THOUGHT,
     Conversation,
@@ -67,6 +69,7 @@ from halo_forge.training.sft_rows import (
 )
 from halo_forge.types import JSONObject, PromptStyle
 
+_WANTED = "a JSONL file, or a data set of the hub"
 _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of the rows not marked as bad; more suggest a misread file, or one for another model
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
@@ -155,11 +158,28 @@ def read_data(
     """
     source = Source(name, SampleFileError, COLUMNS if columns is None else columns.names)
     reader = _Reader(source, tokenizer, max_length, columns)
-    # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
-    if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):
+    if _is_on_hub(name):
         return reader.read(_hub_records(name, source), cancel)
-    with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
+    with open_file(name, source, wanted=_WANTED) as stream:
         return reader.read(read_records(stream, source), cancel)
+
+
+def check_data(name: str, *, names_columns: bool = False) -> None:
+    """Raise `UserError` for those mistakes in ``--data`` that show without a model."""
+    if is_of_a_run(name) or starts_like_result(Path(name)):
+        raise UserError(f"--data {name} is the output of a run; write training data with halo-forge data export")
+    if os.path.exists(name) or _is_on_hub(name):
+        return
+    if not is_known_set(name):
+        with open_file(name, Source(name, SampleFileError), wanted=_WANTED):  # its error suggests a similar file
+            return
+    if names_columns:
+        raise UserError(f"--data {name} is a problem set; leave --prompt-columns and --answer-columns out")
+
+
+def _is_on_hub(name: str) -> bool:
+    """``data/answers.jsonl`` has the form of a hub id too, but is a file."""
+    return is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name)
 
 
 def as_problem_set(name: str) -> ProblemSet | None:

@@ -32,6 +32,7 @@ from halo_forge.training.sft import (
     _refuse_other_settings,
     _refuse_other_uses,
 )
+from halo_forge.training.sft_data import check_data
 from halo_forge.training.spec import RaftSpec, SftSpec, weight_type
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import ignore
@@ -250,8 +251,19 @@ def test_a_missing_data_file_is_not_called_another_setting(tmp_path: Path) -> No
     place = SftPaths(tmp_path)
     asked = {"model": "m", "base": "m", "data": str(tmp_path / "a.jsonl"), "data_sha256": "ab", "settings": {}}
     place.record.write_text(json.dumps({"asked": asked}))
-    with pytest.raises(UserError, match=r"a\.jsonl: no such file; give the file that .* was trained on"):
-        _refuse_other_settings(place, asked | {"data_sha256": None})
+    for name in ("a.jsonl", "b.jsonl"):
+        with pytest.raises(UserError, match=f"{name}: no such file"):
+            _refuse_other_settings(place, asked | {"data": str(tmp_path / name), "data_sha256": None})
+
+
+@pytest.mark.parametrize(("data", "says"), [("typo.jsonl", "no such file"), ("demo-train", "is a problem set")])
+def test_wrong_data_is_refused_before_the_model_is_fetched(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, data: str, says: str
+) -> None:
+    monkeypatch.setattr(sft, "check_installed", lambda: None)
+    spec = SftSpec(model="m", data=data, output=tmp_path, prompt_columns="a", answer_columns="b")
+    with pytest.raises(UserError, match=says):
+        sft.execute(spec, ignore, threading.Event())
 
 
 def test_other_settings_are_named_and_a_record_that_is_none_too(tmp_path: Path) -> None:
@@ -336,11 +348,8 @@ def test_the_files_of_a_run_are_no_training_data(tmp_path: Path, name: str) -> N
     (tmp_path / "qwen2.5.run.json").write_text('{"problems": {}}')
     for texts in ("qwen2.5.samples.jsonl", "qwen2.5.generated.jsonl"):
         (tmp_path / texts).write_text('{"problem_id": "a", "index": 0, "text": "echo ok"}\n')
-    spec = SftSpec(model="m", data=tmp_path / name, output=tmp_path / "sft")
-
-    unused: Any = object()
     with pytest.raises(UserError, match="is the output of a run; write training data with halo-forge data export"):
-        sft._train(spec, unused, Path("m"), unused, ignore, threading.Event())
+        check_data(str(tmp_path / name))
 
 
 def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
@@ -360,4 +369,4 @@ def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
     monkeypatch.setattr(sft, "check_installed", lambda: None)
     monkeypatch.setattr(sft, "trainable", trainable)
     with pytest.raises(UserError, match=r"unpacking .*Q8_0\.gguf"):
-        sft.execute(SftSpec(model="smollm2-135m", data="a.jsonl", output=tmp_path), ignore, threading.Event())
+        sft.execute(SftSpec(model="smollm2-135m", data="demo-train", output=tmp_path), ignore, threading.Event())
