@@ -24,6 +24,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
+from halo_forge.results.stages import stage_id
 from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
@@ -222,10 +223,15 @@ def _refuse_other_uses(root: Path) -> None:
 def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     """Refuse a finished model that was trained with settings other than `requested`."""
     advice = "choose another --output, or keep it aside with --fresh"
+    base, stages = Path(requested["base"]), Checkpoint(paths.final_model).stages()
+    base_stages = Checkpoint(base).stages()
     try:
         record = json.loads(paths.record.read_bytes())
         if record["asked"].get("data_sha256") and not requested["data_sha256"]:  # a missing file is no other setting
             check_data(requested["data"])
+        if stages and not os.path.isabs(record["asked"]["base"]):  # it may have started at another folder
+            record["asked"]["base"] = requested["base"]
+            base_stages = base_stages or (stage_id(resolve(base).sha256()),)
         changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:
@@ -237,10 +243,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     if changes:
         shown = join_differences(changes, limit=6)
         raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
-
-    stages, base_stages = Checkpoint(paths.final_model).stages(), Checkpoint(Path(requested["base"])).stages()
     if stages and base_stages and base_stages[-1] not in stages:
-        raise StoreError(f"{paths.root} was trained from an earlier version of {requested['model']}; {advice}")
+        raise StoreError(f"{paths.root} was not trained from the weights that {requested['model']} has now; {advice}")
 
 
 def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:

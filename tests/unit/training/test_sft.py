@@ -17,6 +17,7 @@ from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.directories import model_directory, resolve
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.results.stages import stage_id
 from halo_forge.runs import inputs
 from halo_forge.store.ownership import declare
 from halo_forge.training import done_marker, sft
@@ -315,7 +316,24 @@ def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Pat
     _refuse_other_settings(place, asked)
 
     record_style(base, PromptStyle.CHAT, ["a", "x"])
-    with pytest.raises(StoreError, match=r"from an earlier version of m; .*--fresh"):
+    with pytest.raises(StoreError, match=r"not trained from the weights that m has now; .*--fresh"):
+        _refuse_other_settings(place, asked)
+
+
+def test_a_base_with_a_relative_path_is_recognised_from_another_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place, asked = SftPaths(tmp_path), _identity(SftSpec(**PLAIN), Path("m"))
+    place.record.write_text(json.dumps({"asked": asked, "halo_forge": "1.1.0"}))
+    monkeypatch.chdir(tmp_path)
+    for name in ("first/m", "m", "final_model"):
+        Path(name).mkdir(parents=True)
+        Path(name, "config.json").write_text("{}")
+        Path(name, "model.safetensors").write_text(name)
+    record_style(place.final_model, PromptStyle.CHAT, [stage_id(resolve(Path("first/m")).sha256()), "b"])
+
+    _refuse_other_settings(place, asked | {"base": "first/m"})
+    with pytest.raises(StoreError, match="not trained from the weights"):
         _refuse_other_settings(place, asked)
 
 
