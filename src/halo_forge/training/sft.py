@@ -202,7 +202,8 @@ def _references(
     if too_long := len(references) - len(data.examples):
         listener(Note(f"note: {pluralise(too_long, 'reference is', 'references are')} too long, and left out"))
     if not data.examples:
-        raise UserError(f"{problems.name} has no reference solution that can be learned; see halo-forge data check")
+        advice = "train a model with a longer context" if references else "see halo-forge data check"
+        raise UserError(f"{problems.name} has no reference solution that can be learned; {advice}")
     return data
 
 

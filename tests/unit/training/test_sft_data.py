@@ -22,6 +22,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint, matches
+from halo_forge.training import sft
 from halo_forge.training.examples import Example, context_length, load_tokenizer
 from halo_forge.training.exporting.writing import write_rows
 from halo_forge.training.sft import _references
@@ -30,6 +31,7 @@ from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import Language, Problem, PromptStyle
 from halo_forge.types.project import Project, Tree
+from support.rafting import candidate
 
 END = 2  # <|im_end|> of the real tokenizer, and of the one here
 LONG = 10_000
@@ -863,3 +865,11 @@ def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
 def test_a_prompt_in_chatml_may_end_with_the_users_turn(file: Callable[..., str]) -> None:
     name = file({"prompt": chatml(*TURNS[:4]), "completion": "b"})
     assert shown(read(name)) == [("[s:s][u:q][a:a][u:r]", "b|")]
+
+
+def test_references_that_are_too_long_are_not_blamed_on_the_set(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sft, "passing_references", lambda *_: [candidate("a", 0)])
+    monkeypatch.setattr(sft, "from_teacher", lambda *_: Example((1,), (2,)))
+    problems = ProblemSet("long", "long", (Problem("a", "Write f.", Language.PYTHON),))
+    with pytest.raises(HaloForgeError, match="train a model with a longer context"):
+        _references(problems, CHAT, 1, print, threading.Event())
