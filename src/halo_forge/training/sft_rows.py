@@ -117,9 +117,8 @@ class Row:
             if "text" in self.names and question is None and answer is None:
                 return {"text": ""}
 
-        if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
-            question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
-        _refuse_python_syntax(question, "the prompt")
+        if isinstance(question, str):
+            question, answer = _parsed_pair(question, answer)
         if is_blank(question) or is_blank(answer):
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
@@ -290,6 +289,18 @@ def _with_parsed_messages(cell: Any) -> Any:
     """Parquet, as ``data export`` writes it, has a JSON text for each message if their keys differ."""
     items = list(map(parse_if_json, cell)) if isinstance(cell, list) else []
     return _as_messages(items) or cell
+
+
+def _parsed_pair(question: str, answer: Any) -> tuple[Any, Any]:
+    """CSV has messages as texts. An answer may be meant as JSON, unless it follows messages or repeats its question."""
+    _refuse_python_syntax(question, "the prompt")
+    if repr(question) in str(answer):
+        _refuse_python_syntax(answer, "the answer")
+    turns = _as_messages(parse_if_json(answer))
+    if _is_message_list(asked := parse_if_json(question)):
+        return asked, turns or answer
+    repeats_question = len(turns) > 1 and any(question in turn.values() for turn in as_objects(turns))
+    return question, turns if repeats_question else answer
 
 
 def _refuse_python_syntax(cell: object, what: str) -> None:

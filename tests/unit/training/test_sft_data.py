@@ -528,6 +528,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": calling(), "system": "s"}, "'messages[1]' has tool calls, and 'tools' is missing"),
         ({"messages": [MESSAGE, {"role": "user"}], "system": "s"}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
+        ({"prompt": "q", "completion": str(TURNS[1:3])}, "the answer is a list of messages in Python's syntax"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
@@ -726,6 +727,7 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     question, answer = '[{"role": "user", "content": "q"}]', '[{"role": "assistant", "content": "a"}]'
     assert examples(question, answer) == examples(question, "a") == [("[u:q]", "a|")]
     assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
+    assert examples("q", json.dumps(TURNS[1:3])) == [("[u:q]", "a|")]
     assert examples(question, '[{"x": 1}]') == [("[u:q]", '[{"x": 1}]|')]
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
 
