@@ -333,6 +333,8 @@ def _is_message_list(value: object) -> bool:
 
 
 def _as_text(value: object) -> str:
+    if isinstance(value, bytes):  # some programs write Parquet's texts so
+        return value.decode(errors="replace")
     return json.dumps(value, ensure_ascii=False, default=str) if isinstance(value, list | dict | bool) else str(value)
 
 

@@ -297,6 +297,8 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
         read_named(file({"ask": "q", "say": [{"role": "bot", "content": "a"}]}), "ask", "say")
     whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
+    binary = Row({"ask": b"q", "say": b"a"}, Columns(["ask"], ["say"]))
+    assert binary.converted(True, lambda _: False) == PAIR
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(True, lambda _: False) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
