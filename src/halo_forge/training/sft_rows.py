@@ -222,6 +222,8 @@ class Row:
 
     def _history(self) -> list[Any]:
         """The messages in Alpaca's pairs of a question and its answer."""
+        if self._columns is not None and not isinstance(parse_if_json(self._cells.get("history")), list):
+            return []  # a table with its own names may mean anything by this one
         history, turns = parse_if_json(self._take("history")) or [], []
         for number, pair in enumerate(history if isinstance(history, list) else [history]):
             if not isinstance(pair, list) or len(pair) != 2:

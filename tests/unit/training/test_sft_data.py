@@ -877,3 +877,7 @@ def test_references_that_are_too_long_are_not_blamed_on_the_set(monkeypatch: pyt
     problems = ProblemSet("long", "long", (Problem("a", "Write f.", Language.PYTHON),))
     with pytest.raises(HaloForgeError, match="train a model with a longer context"):
         _references(problems, CHAT, 1, print, threading.Event())
+
+
+def test_named_columns_may_stand_beside_another_kind_of_history(file: Callable[..., str]) -> None:
+    assert read_named(file({"ask": "q", "say": "a", "history": "long"}), "ask", "say") == [("[u:q]", "a|")]
