@@ -180,8 +180,8 @@ class Row:
         has_other_layout = "prompt" in self.names and self._cells.keys().isdisjoint(("prompt", "completion"))
         columns = ["completion"] if "completion" in self.names and not has_other_layout else others
         names = self._present(columns)
-        has_text = any(isinstance(self._cells.get(name), str) for name in columns)
-        if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
+        lacks_answer = all(isinstance(self._cells.get(name), dict | list) for name in columns)
+        if lacks_answer and "question" in self.unread and _SQL.match(str(self._cells.get("query"))):
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if not names:
             self._origins["completion"] = self.names[columns[0]] if columns else ""

@@ -233,6 +233,7 @@ def chatml(*turns: dict[str, str]) -> str:
             {"system": "s", "prompt": chatml(*TURNS[:2]) + "<|im_start|>assistant\n", "output": "a"},
             [("[s:s][u:q]", "a|")],
         ),
+        ({"question": "q", "query": "Select one from it", "answer": 7}, [("[u:q\n\nSelect one from it]", "7|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
@@ -531,6 +532,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE, {"role": "user"}], "system": "s"}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
         ({"prompt": "q", "completion": str(TURNS[1:3])}, "the answer is a list of messages in Python's syntax"),
+        ({"question": "q", "query": "SELECT a FROM b", "answer": None}, "'answer' is empty"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
