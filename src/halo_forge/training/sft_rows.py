@@ -281,9 +281,10 @@ def chatml_messages(text: str) -> list[JSONObject]:
 
 def _with_only_instance(data: JSONObject) -> JSONObject:
     """Self-Instruct's tasks have their ``input`` and ``output`` in a list, which usually has one entry."""
-    match data.get("instances"):
+    column = next((name for name in data if name.lower() == "instances"), "instances")
+    match parse_if_json(data.get(column)):
         case [dict(instance)]:
-            return {name: value for name, value in data.items() if name != "instances"} | instance
+            return {name: value for name, value in data.items() if name != column} | instance
     return data
 
 

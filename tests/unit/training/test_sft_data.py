@@ -234,6 +234,7 @@ def chatml(*turns: dict[str, str]) -> str:
             [("[s:s][u:q]", "a|")],
         ),
         ({"question": "q", "query": "Select one from it", "answer": 7}, [("[u:q\n\nSelect one from it]", "7|")]),
+        ({"instruction": "q", "Instances": '[{"output": "a"}]'}, [("[u:q]", "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
