@@ -80,9 +80,10 @@ class Row:
         data = _with_only_instance(data)
         self.names = {name.lower(): name for name in (*header, *data)}
         data = {name: _with_parsed_messages(value) for name, value in data.items() if not _is_missing(value)}
-        self._cells = {name.lower(): value for name, value in data.items()}
+        self._filled = {name: value for name, value in data.items() if value not in ("", [])}
+        self._cells = {name.lower(): value for name, value in (*data.items(), *self._filled.items())}
         self._text = str(self._cells.get("text", ""))
-        self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
+        self.unread = {name.lower(): name for name in self._filled}
         self._origins: dict[str, str] = {}  # the column of the completion, and that of the prompt, text or messages
         self._turn_origins: list[tuple[str, Any]] = []  # where each message is in the row, and what is written there
 
@@ -173,6 +174,8 @@ class Row:
 
     def _take(self, name: str) -> Any:
         """The value of a column; ``None`` if it is empty, or has been used already."""
+        if any(other.lower() == name and value != self._cells[name] for other, value in self._filled.items()):
+            raise UnreadableRow(f"two columns are called {name}, apart from their letter case; rename one")
         return self._cells[name] if self.unread.pop(name, None) else None
 
     def _answer(self) -> Any:

@@ -235,6 +235,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ),
         ({"question": "q", "query": "Select one from it", "answer": 7}, [("[u:q\n\nSelect one from it]", "7|")]),
         ({"instruction": "q", "Instances": '[{"output": "a"}]'}, [("[u:q]", "a|")]),
+        ({"question": "q", "answer": "a", "Answer": "", "id": 1, "ID": 2}, [("[u:q]", "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
@@ -534,6 +535,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
         ({"prompt": "q", "completion": str(TURNS[1:3])}, "the answer is a list of messages in Python's syntax"),
         ({"question": "q", "query": "SELECT a FROM b", "answer": None}, "'answer' is empty"),
+        ({"question": "q", "answer": "a", "Answer": "b"}, "two columns are called answer"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
