@@ -365,7 +365,8 @@ def _message(turn: Any) -> Any:
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
         message["role"] = _ROLES.get(role, role)
-    if content is None and (message.get("role") == "assistant" or message.get("tool_calls")):  # as servers send it
+    is_reply = message.get("role") == "assistant" or message.get("tool_calls")  # servers may send one without content
+    if content is None and (is_reply or "content" in message):
         message["content"] = ""
     if isinstance(content, list) and not any(isinstance(part, str) for part in content):  # validation refuses strings
         if any(part.get("type") in ("reasoning", "thinking") for part in as_objects(content)):

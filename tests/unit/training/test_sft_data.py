@@ -536,6 +536,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"prompt": "q", "completion": str(TURNS[1:3])}, "the answer is a list of messages in Python's syntax"),
         ({"question": "q", "query": "SELECT a FROM b", "answer": None}, "'answer' is empty"),
         ({"question": "q", "answer": "a", "Answer": "b"}, "two columns are called answer"),
+        ({"messages": [MESSAGE | {"content": None}, TURNS[2]]}, "every message before the answer is empty"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
