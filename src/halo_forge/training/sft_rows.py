@@ -264,6 +264,9 @@ def is_blank(value: object) -> bool:
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
     prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
+    has_system = any(first.get("role") == "system" for first in as_objects(prompt[:1]))
+    if has_system and completion[:1] == prompt[1:2]:  # the whole conversation, except for its system prompt
+        completion = prompt[:1] + completion
     starts_with_answer = any(first.get("role") == "assistant" for first in as_objects(completion[:1]))
     for start in range(1 if starts_with_answer else len(completion)):
         end = start + len(prompt)

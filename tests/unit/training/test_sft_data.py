@@ -236,6 +236,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"question": "q", "query": "Select one from it", "answer": 7}, [("[u:q\n\nSelect one from it]", "7|")]),
         ({"instruction": "q", "Instances": '[{"output": "a"}]'}, [("[u:q]", "a|")]),
         ({"question": "q", "answer": "a", "Answer": "", "id": 1, "ID": 2}, [("[u:q]", "a|")]),
+        ({"prompt": TURNS[:2], "completion": TURNS[1:3]}, [("[s:s][u:q]", "a|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
