@@ -43,8 +43,8 @@ _PYTHON_MESSAGES = (("'role': 'user'", "'content': "), ("'from': 'human'", "'val
 NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
-    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
-    r"<start_of_turn>|<\|turn>)"
+    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|\[INST\]|\[gMASK\]|"
+    r"<\uff5c(User|System)\uff5c>|<start_of_turn>|<\|turn>|<\|START_OF_TURN_TOKEN\|>|\[SYSTEM_PROMPT\])"
 )
 
 
