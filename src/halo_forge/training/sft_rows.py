@@ -30,9 +30,9 @@ _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer"
 _SHAREGPT_KEYS = {"role": "from", "content": "value"}
 _OUR_FIELD = re.compile(r"'(prompt|completion|text|messages)(?:\[(\d+)\])?(?:\.([^']+))?'")  # 'messages[1].role'
 _SQL = re.compile(r"\W*(SELECT|WITH)\b.*\bFROM\b", re.DOTALL | re.IGNORECASE)
-_CHATML_TURN = re.compile(  # a turn without its end token ends where the next one starts
+_CHATML_TURN = re.compile(  # a turn ends at an end token that is not quoted, or where the next one starts
     r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)"
-    r"(?:<\|im_end\|>|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\Z)\s*",
+    r"(?:<\|im_end\|>(?![\"'`])|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\r?\n(?=<\|im_start\|>assistant)|\Z)\s*",
     re.DOTALL,
 )
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
