@@ -359,3 +359,11 @@ def test_the_last_answer_ends_with_the_templates_token_and_not_with_that_of_the_
         return read([{"messages": turns}, {"messages": turns * 2}], student(template), tmp_path).examples
 
     assert examples("<|eot_id|>") == examples("")
+
+
+def test_a_prompt_in_the_models_own_template_may_end_before_the_thinking(
+    student: Student, words: Any, tmp_path: Path
+) -> None:
+    row = {"prompt": "<\uff5cUser\uff5c>q<\uff5cAssistant\uff5c>", "completion": "<think>Hm.</think>a"}
+    (example,) = read([row], student("deepseek_r1_distill"), tmp_path).examples
+    assert words.decode(example.input_ids[:-1]) == row["prompt"] + row["completion"]

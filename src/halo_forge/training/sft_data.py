@@ -67,7 +67,7 @@ from halo_forge.training.sft_rows import (
     has_answers,
     is_blank,
 )
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import JSONObject, PromptStyle, thinking
 
 _WANTED = "a JSONL file, or a data set of the hub"
 _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
@@ -314,7 +314,10 @@ class _Reader:
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[_raw_fingerprint(prompt)])
 
     def _is_in_own_template(self, prompt: str) -> bool:
-        return bool(self._template_ending) and prompt.rstrip().endswith(self._template_ending)
+        ending = self._template_ending
+        header = ending.removesuffix(thinking.trailing_start_mark(ending)).rstrip()
+        endings = (ending,) if "<|im_start|>" in ending else (ending, header)  # converting ChatML adds the <think>
+        return bool(header) and prompt.rstrip().endswith(endings)
 
     @cached_property
     def _template_start(self) -> int:
