@@ -74,7 +74,7 @@ _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution
 _MAX_UNUSABLE_SHARE = 0.05  # of the rows not marked as bad; more suggest a misread file, or one for another model
 _CHATML_END = re.compile(r"<\|im_end\|>\s*\Z")
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
-    r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n)?"
+    r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n|system\n)?"
 )
 
 
@@ -349,8 +349,7 @@ class _Reader:
         if self.tokenizer.style is not PromptStyle.CHAT:
             what = "'messages' has a conversation, which needs a chat model and --prompt-style chat"
             raise UnreadableRow(f"{what}; otherwise give texts as 'prompt' and 'completion'")
-        questions = [message.content for message in data.messages if message.role == "user"]
-        if any(map(TURN_START.match, questions)):
+        if any(TURN_START.match(message.content) for message in data.messages if message.role == "user"):
             what = "a prompt is written in a chat template already, and would get the model's template too"
             raise UnreadableRow(f"{what}; give its plain text, or a prompt with --prompt-style completion")
         for position, message in enumerate(data.messages):
@@ -368,9 +367,8 @@ class _Reader:
                 turn["content"] = without_end(self.tokenizer, turn["content"])
         answers = _answer_positions(self.tokenizer, data.messages)
         encoded = encode_conversation(self.tokenizer, Conversation(messages, data.tools or (), answers, self.where))
-        if all(map(is_blank, questions)):  # then the system prompt has the task
-            questions = [message["content"] for message in messages if message["role"] == "system"]
-        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
+        prompts = (message.content for message in data.messages if message.role in ("system", "user"))
+        return replace(encoded, fingerprints=[Fingerprint.of_text(text) for text in prompts if not is_blank(text)])
 
 
 def _raw_fingerprint(text: str) -> Fingerprint:

@@ -852,6 +852,7 @@ def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) 
     [
         "<|im_start|>user\n{}<|im_end|>\n<|im_start|>assistant\n",
         "<|start_header_id|>user<|end_header_id|>\n\n{}<|eot_id|><|start_header_id|>assistant<|end_header_id|>\n\n",
+        "<|im_start|>system\n{}<|im_end|>\n<|im_start|>assistant\n",
         "<bos><start_of_turn>user\n{}<end_of_turn>\n<start_of_turn>model\n",
         "<bos><|turn>user\n{}<turn|>\n<|turn>model\n",
         "<s>[INST] <<SYS>>\nBe brief\n<</SYS>>\n{}[/INST]",
@@ -865,7 +866,7 @@ def test_a_problem_in_a_chat_template_is_recognised_as_learned(file: Callable[..
     assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0, 1}]
 
 
-@pytest.mark.parametrize("question", [[], [{"role": "user", "content": ""}]])
+@pytest.mark.parametrize("question", [[], [{"role": "user", "content": ""}], [MESSAGE]])
 def test_a_problem_in_the_system_prompt_is_recognised_as_learned(file: Callable[..., str], question: list[Any]) -> None:
     prompt = "Write a function that adds up the even numbers of a list."
     messages = [{"role": "system", "content": prompt}, *question, {"role": "assistant", "content": "a"}]
