@@ -303,7 +303,9 @@ def test_a_model_that_does_not_think_learns_a_tag_beside_a_call_as_text(
 
 
 @pytest.mark.parametrize("template", ["qwen2_5", "qwen3"])
-@pytest.mark.parametrize(("answer", "thought"), [("a", "\n\n"), ("<think>\nHm.\n</think>\n\na", "Hm.")])
+@pytest.mark.parametrize(
+    ("answer", "thought"), [("a", "\n\n"), ("<think>\nHm.\n</think>\n\na", "Hm."), ("Hm.\n</think>\n\na", "Hm.")]
+)
 def test_thinking_that_is_empty_or_also_in_the_text_changes_nothing(
     student: Student, tmp_path: Path, template: str, answer: str, thought: str
 ) -> None:
@@ -367,3 +369,12 @@ def test_a_prompt_in_the_models_own_template_may_end_before_the_thinking(
     row = {"prompt": "<\uff5cUser\uff5c>q<\uff5cAssistant\uff5c>", "completion": "<think>Hm.</think>a"}
     (example,) = read([row], student("deepseek_r1_distill"), tmp_path).examples
     assert words.decode(example.input_ids[:-1]) == row["prompt"] + row["completion"]
+
+
+def test_an_answer_gets_no_second_empty_thinking_block(student: Student, words: Any, tmp_path: Path) -> None:
+    question, answer = {"role": "user", "content": "q"}, "<think>\n\n</think>\n\na"
+    tokenizer = student("qwen3_5_nothink")
+    pair = {"prompt": tokenizer.render_messages([question], (), ""), "completion": answer}
+    assert learned(read([pair], tokenizer, tmp_path), words) == ["a<|im_end|>"]
+    row = {"messages": [question, {"role": "assistant", "content": answer, THOUGHT: "Hm."}]}
+    assert learned(read([row], student("qwen3"), tmp_path), words) == ["<think>\nHm.\n</think>\n\na<|im_end|>\n"]

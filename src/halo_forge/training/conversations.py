@@ -147,14 +147,11 @@ class _Encoder:
         return [self._tokenized(parts) for parts in sequences]
 
     def _drop_repeated_empty_thinking(self) -> None:
-        """A template may end its prompt with an empty thinking block. An answer must not start with a second one."""
         for position in self._conversation.answers:
             message = self._messages[position]
-            text = _without_empty_thinking(message["content"])
-            if self._tokenizer.has_template and text != message["content"]:
-                prompt = self._render(self._messages[:position]).rstrip()
-                if any(prompt.endswith(marks.end) for marks in thinking.MARKS):
-                    self._messages[position] = message | {"content": text}
+            if self._tokenizer.has_template and thinking.thinks(message["content"]):
+                text = after_prompt(self._render(self._messages[:position]), message["content"])
+                self._messages[position] = message | {"content": text}
 
     def _is_written_plainly(self, position: int) -> bool:
         """Whether the template adds nothing to an answer, such as gpt-oss's channel. It may still strip indentation."""
@@ -225,7 +222,7 @@ class _Encoder:
         answer = rendered.removeprefix(head)
         # A template may add an empty thinking block although the text has its own, or the model does not think.
         if self._tokenizer.thinking_marks is None or thinking.thinks(text):
-            answer = _without_empty_thinking(answer)
+            answer = without_empty_thinking(answer)
         return _continue_thinking(tag, answer)
 
     def _without_template(self, prompt: str, message: JSONObject) -> str:
@@ -252,7 +249,7 @@ class _Encoder:
 
         Qwen3 gives only its last answer an empty thinking block, and GLM ends one with the next message's first token.
         """
-        for text in (answer, _without_empty_thinking(answer)):
+        for text in (answer, without_empty_thinking(answer)):
             head = prompt + text
             if next_prompt.startswith(head) and (end := self._end_regex.match(next_prompt, len(head))):
                 return text + end["first"]
@@ -293,11 +290,20 @@ def _without_thought(message: JSONObject) -> JSONObject:
 def _without_redundant_thought(message: JSONObject) -> JSONObject:
     """Drop a separate thinking that is only white space, or that the message's text starts with anyway."""
     text = message["content"]
-    thinking_in_text = text[: thinking.answer_start(text) or 0]
-    return _without_thought(message) if message.get(THOUGHT, "").strip() in thinking_in_text else message
+    answer = strip_reasoning(text) if THOUGHT in message else None
+    thinking_in_text = "" if answer is None else text.removesuffix(answer)
+    if message.get(THOUGHT, "").strip() in thinking_in_text:
+        return _without_thought(message)
+    return message | {"content": without_empty_thinking(text)}
 
 
-def _without_empty_thinking(answer: str) -> str:
+def after_prompt(prompt: str, answer: str) -> str:
+    """A template may end its prompt with an empty thinking block. An answer must not start with a second one."""
+    has_block = any(prompt.rstrip().endswith(marks.end) for marks in thinking.MARKS)
+    return without_empty_thinking(answer) if has_block else answer
+
+
+def without_empty_thinking(answer: str) -> str:
     marks = thinking.marks_of(answer)
     if marks is None:
         return answer

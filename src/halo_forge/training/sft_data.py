@@ -48,8 +48,10 @@ from halo_forge.training.conversations import (
     Conversation,
     Encoded,
     Unlearnable,
+    after_prompt,
     encode_conversation,
     plain_example,
+    without_empty_thinking,
     without_end,
 )
 from halo_forge.training.examples import Example, with_end
@@ -299,6 +301,7 @@ class _Reader:
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt):
+            completion = after_prompt(prompt, completion)
             tokens, start = self.tokenizer.encode_answer(prompt), self._template_start
             if tokens[0] != start and (with_bos := self.tokenizer.encode_text(prompt))[0] == start:
                 tokens = with_bos  # many scripts remove the template's BOS, because their trainer adds one
@@ -385,6 +388,7 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord])
         raise UnusableRow("every message before the answer is empty; add a question, or leave the row out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
-        if is_blank(without_end(tokenizer, messages[position].content)) and not messages[position].tool_calls:
+        text = without_empty_thinking(without_end(tokenizer, messages[position].content))
+        if is_blank(text) and not messages[position].tool_calls:
             raise UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
     return learned_positions
