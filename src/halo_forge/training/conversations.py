@@ -39,7 +39,7 @@ class Unlearnable(ModelError):
 class Remark(Enum):
     """A note to the user about how answers are encoded. ``{}`` is replaced by the number of affected answers."""
 
-    THINKING = "the thinking of {} is not learned, because the model's chat template does not show it"
+    THINKING = "the thinking of {} is not learned with this model's chat template"
     TEXT = "the text beside the tool calls of {} is not learned, because the model's chat template does not show it"
     SPLIT = "the chat template rewrites earlier turns, so a new sequence starts at {}; training takes longer"
     INFERRED = "the conversation before {} may be incomplete, because an earlier version did not store its requests"
