@@ -378,3 +378,7 @@ def test_an_answer_gets_no_second_empty_thinking_block(student: Student, words: 
     assert learned(read([pair], tokenizer, tmp_path), words) == ["a<|im_end|>"]
     row = {"messages": [question, {"role": "assistant", "content": answer, THOUGHT: "Hm."}]}
     assert learned(read([row], student("qwen3"), tmp_path), words) == ["<think>\nHm.\n</think>\n\na<|im_end|>\n"]
+
+
+def test_a_call_may_follow_an_empty_thinking_block_that_only_the_prompt_has(student: Student, words: Any) -> None:
+    check_sequences(student("gemma4_v10"), words, episode())

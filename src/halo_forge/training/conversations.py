@@ -29,6 +29,9 @@ from halo_forge.types import JSONObject, thinking
 THOUGHT = "reasoning_content"  # the message key for the model's thinking
 _DUMMY_QUESTION = {"role": "user", "content": "?"}
 _HIDDEN_TAG = "halo-forge-hidden-tag"
+_EMPTY_THINKING_AT_END = re.compile(
+    "|".join(rf"{re.escape(marks.start)}\s*{re.escape(marks.end)}\s*\Z" for marks in thinking.MARKS)
+)
 _LEFT_CONTEXT = 64  # characters before a text that may affect its first token
 
 
@@ -216,6 +219,8 @@ class _Encoder:
 
         tag = thinking.trailing_start_mark(prompt)  # the prompt may end in a <think> that the finished turn lacks
         head = prompt.removesuffix(tag)
+        if not rendered.startswith(head) and "tool_calls" in message:  # or in an empty thinking block, as in Gemma 4
+            head = _EMPTY_THINKING_AT_END.sub("", head)
         if not rendered.startswith(head):
             return None
 
