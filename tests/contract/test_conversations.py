@@ -19,8 +19,9 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.conversation import tools_of
 from halo_forge.training.conversations import THOUGHT, Encoded, Remark, Unlearnable
 from halo_forge.training.episodes import encode_episode, episode_messages
-from halo_forge.training.examples import IGNORED
+from halo_forge.training.examples import IGNORED, from_teacher
 from halo_forge.training.sft_data import read_data
+from halo_forge.types import Language, Problem, Sample
 from halo_forge.types.episode import AgentFormat, Call, Episode, Step
 from support.agents import FIX, bash, project, said, scripted
 from support.serving import serving
@@ -382,3 +383,13 @@ def test_an_answer_gets_no_second_empty_thinking_block(student: Student, words: 
 
 def test_a_call_may_follow_an_empty_thinking_block_that_only_the_prompt_has(student: Student, words: Any) -> None:
     check_sequences(student("gemma4_v10"), words, episode())
+
+
+@pytest.mark.parametrize(
+    ("template", "text"), [("muse_glimmer", " to=user<|message|>a"), ("qwen3_instruct_2507_v2", "a")]
+)
+def test_a_teachers_answer_gets_the_header_that_the_template_writes(
+    student: Student, words: Any, template: str, text: str
+) -> None:
+    example = from_teacher(student(template), Problem("p", "q", Language.PYTHON), Sample("p", 0, "a"), 1)
+    assert words.decode(example.answer[:-1]) == text

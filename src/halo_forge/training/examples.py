@@ -20,6 +20,7 @@ from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.models.base import SamplingSettings, gc_paused
+from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.directories import resolve
 from halo_forge.models.messages import Prompt, encodable
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -27,9 +28,10 @@ from halo_forge.models.token_healing import removed_whitespace
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import files
 from halo_forge.store.lines import decode_as, encode_line, read_lines
-from halo_forge.types import FinishReason, Problem, Sample, SampleForm, thinking
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, thinking
 
 IGNORED = -100  # the label that cross entropy ignores
+_ANSWER = {"role": "assistant", "content": "an answer"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,8 +102,18 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
         text = without_special_tokens(text, problem.language)
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
+    elif tokenizer.style is PromptStyle.CHAT and tokenizer.has_template:
+        text = _answer_header(tokenizer) + text
     answer = _encode_answer(tokenizer, request, text)
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
+
+
+def _answer_header(tokenizer: PromptTokenizer) -> str:
+    """What the model has to write between its prompt and an answer without thinking, such as Muse's recipient."""
+    prompt = tokenizer.render_messages(QUESTION, (), "a question")
+    answered = tokenizer.render_messages([*QUESTION, _ANSWER], (), "an answer", is_answered=True)
+    header = answered.rpartition(_ANSWER["content"])[0].removeprefix(prompt)
+    return header if answered.startswith(prompt) and header.strip() and not thinking.thinks(header) else ""
 
 
 def ignores_special_tokens(problem: Problem) -> bool:
