@@ -140,8 +140,12 @@ def split_thinking(sample: Sample) -> tuple[str, str]:
     before = text.removesuffix(answer.removeprefix(introduction))
     closed = (marks for marks in thinking.MARKS if marks.end in before)  # a template may have written the opening tag
     marks = thinking.marks_of(text) or next(closed, thinking.THINK)
-    thought = before.rpartition(marks.end)[0].split(marks.start, 1)[-1]
-    return thought.removesuffix(marks.between).strip() or sent_apart, answer
+    # The introduction may mention the tags, and its end may be the start of the opening tag.
+    thought = before.lstrip("\n")[max(0, len(introduction) - len(marks.start) + 1) :].rpartition(marks.end)[0]
+    if marks.start in thought.partition(marks.end)[0]:  # and not only in a later section
+        thought = thought.partition(marks.start)[2]
+    is_only_header = thought in marks.between  # gpt-oss has answered at once
+    return ("" if is_only_header else thought.removesuffix(marks.between).strip()) or sent_apart, answer
 
 
 def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:

@@ -121,6 +121,8 @@ def test_a_closing_tag_inside_a_program_is_not_the_end_of_thinking() -> None:
         ("\n<think></think>a", ""),
         ("Hm.</seed:think>a", "Hm."),
         ("Hm.[/THINK]a", "Hm."),
+        ("Hm.</think>\n<think>So.</think>a", "Hm.</think>\n<think>So."),
+        ("<|start|>assistant<|channel|>final<|message|>a", ""),
     ],
 )
 def test_thinking_ends_where_it_does_for_the_judge(text: str, thought: str) -> None:
@@ -149,3 +151,7 @@ def test_the_thinking_after_an_introduction_does_not_take_in_the_answer() -> Non
 def test_a_line_break_before_an_introduction_does_not_move_code_into_the_thinking() -> None:
     program = '```python\ntag = "</think>"\n```'
     assert split_thinking(Sample("p", 0, f"\nSure.\n<think>Hm.</think>\n{program}")) == ("Hm.", f"Sure.\n{program}")
+
+
+def test_an_introduction_may_mention_the_opening_tag() -> None:
+    assert split_thinking(Sample("p", 0, "No `<think>`.\n<think>Hm.</think>a")) == ("Hm.", "No `<think>`.\na")
