@@ -18,15 +18,15 @@ from halo_forge.types.episode import Ending, Episode, Step
 def episode_conversations(episode: Episode, name: str = "") -> list[Conversation]:
     """The conversations to learn from an episode.
 
-    A new one starts whenever an agent program rewrites (e.g. summarises) its history, and after a reply that was cut
-    off. Such a reply is only read, because the model would learn to stop in mid-sentence.
+    A new one starts whenever an agent program rewrites (e.g. summarises) its history, and after a reply that is
+    empty or was cut off. Such a reply is only read, because the model would learn to stop too early.
     """
     if episode.has_requests:
         return _stored_conversations(episode, name)
 
     messages, conversations = episode_messages(episode), []
     replies = [position for position, message in enumerate(messages) if message["role"] == "assistant"]
-    cut = [position for position, step in zip(replies, _main_steps(episode), strict=True) if step.is_cut]
+    cut = [position for position, step in zip(replies, _main_steps(episode), strict=True) if not _is_whole(step)]
     for start, end in pairwise((-1, *cut, len(messages))):
         if answers := [position for position in replies if start < position < end]:
             conversations.append(Conversation(messages[:end], tools_of(episode), answers, name))
@@ -63,8 +63,11 @@ def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
 
 def _is_learned(step: Step, sent: SentRequest) -> bool:
     """Whether a step is a complete reply of the main conversation, and the program did not prefill its start."""
-    is_whole = step.format_error is None and not step.is_cut and bool(step.calls or step.text.strip())
-    return step.aside is None and is_whole and sent.messages[-1].role != "assistant"
+    return step.aside is None and _is_whole(step) and sent.messages[-1].role != "assistant"
+
+
+def _is_whole(step: Step) -> bool:
+    return step.format_error is None and not step.is_cut and bool(step.calls or step.text.strip())
 
 
 def _continues(sent: SentRequest, step: Step, prior: SentRequest) -> bool:

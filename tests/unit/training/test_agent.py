@@ -158,6 +158,12 @@ def test_what_a_program_said_before_a_malformed_reply_stays_in_an_episode_of_an_
     assert [message["content"] for message in one.messages[2:]] == ["Done.", "Run the tests.", "They pass."]
 
 
+def test_an_empty_reply_is_not_learned_from_an_episode_of_an_earlier_release() -> None:
+    steps = (Step("Done."), Step("", told="Sure?"))
+    (one,) = episode_conversations(Episode(AgentFormat.TOOLS, "", "", steps, Ending.FINISHED, tools=[]))
+    assert one.answers == [2]
+
+
 def test_different_patches_of_a_project_are_different_programs() -> None:
     task = project("p", {"a.py": "x = 0\n", "b.py": ""})
     patches = [Sample("p", 0, f"--- a/a.py\n+++ b/a.py\n-x = 0\n+x = {n}\n", SampleForm.PATCH) for n in (1, 2)]
