@@ -208,7 +208,7 @@ def _references(
 
 
 def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
-    """The encoder of the examples. A base model that has a chat template is trained to chat, as is usual in SFT."""
+    """The encoder of the examples. A base model's directory with a chat template learns to chat, as is usual in SFT."""
     if style is PromptStyle.AUTO:
         style = trained_style(resolve(base)) or style
     return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))

@@ -4,7 +4,7 @@
 of ``prompt`` and ``completion``, ``messages`` with their ``tools``, or a ``text``. Files are read like problem files.
 `halo_forge.training.conversations` turns a conversation into tokens.
 
-Limits: images are refused.
+Limits: images are not read. A message that has one in its ``content`` is refused.
 """
 
 from __future__ import annotations
@@ -333,7 +333,7 @@ class _Reader:
         return rendered.rpartition(QUESTION[0]["content"])[2].strip()
 
     def _text(self, text: str) -> Encoded:
-        """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
+        """A chat model learns ChatML like any conversation. Any other text is learned as a whole, as TRL does."""
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation({"messages": messages})
         if is_blank(body := without_end(self.tokenizer, text)):
