@@ -296,12 +296,12 @@ class _Reader:
         return encoded
 
     def _pair(self, prompt: str, completion: str) -> Encoded:
+        completion = after_prompt(prompt, completion)
         if is_blank(without_end(self.tokenizer, completion)):
             raise UnusableRow("the answer has only an end token; leave the row out")
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt):
-            completion = after_prompt(prompt, completion)
             tokens, start = self.tokenizer.encode_answer(prompt), self._template_start
             if tokens[0] != start and (with_bos := self.tokenizer.encode_text(prompt))[0] == start:
                 tokens = with_bos  # many scripts remove the template's BOS, because their trainer adds one
