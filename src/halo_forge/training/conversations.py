@@ -141,10 +141,13 @@ class _Encoder:
         if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
+        if not self._tokenizer.has_template:
+            return list(map(self._plain_example, answers))
+
         self._drop_repeated_empty_thinking()
         is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not tools
-        if not self._tokenizer.has_template or (is_one_text and self._is_written_plainly(answers[0])):
-            return [self._plain_example(position) for position in answers]
+        if is_one_text and self._is_written_plainly(answers[0]):
+            return [self._plain_example(answers[0])]
         sequences = list(self._sequences())
         self.remarks[Remark.SPLIT] += len(sequences) - 1
         return [self._tokenized(parts) for parts in sequences]
@@ -152,7 +155,7 @@ class _Encoder:
     def _drop_repeated_empty_thinking(self) -> None:
         for position in self._conversation.answers:
             message = self._messages[position]
-            if self._tokenizer.has_template and thinking.thinks(message["content"]):
+            if thinking.thinks(message["content"]):
                 text = after_prompt(self._render(self._messages[:position]), message["content"])
                 self._messages[position] = message | {"content": text}
 
