@@ -102,10 +102,9 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
 
 def _identity(spec: SftSpec, base: Path) -> JSONObject:
     """The settings that determine the outcome of the training."""
-    data, sha256 = Path(spec.data), None
-    if os.path.isfile(data):  # if not, the code that loads it reports any error
-        with files.store_errors(data):
-            sha256 = file_sha256(data)
+    data = Path(spec.data)
+    with files.store_errors(data):
+        sha256 = file_sha256(data) if os.path.isfile(data) else None
     columns = {"prompt_columns": list(spec.prompt_columns), "answer_columns": list(spec.answer_columns)}
     return (columns if spec.prompt_columns else {}) | {
         "model": str(spec.model),
@@ -228,12 +227,13 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     base_stages = Checkpoint(base).stages()
     try:
         record = json.loads(paths.record.read_bytes())
-        if record["asked"].get("data_sha256") and not requested["data_sha256"]:  # a missing file is no other setting
+        asked = record["asked"]
+        if asked.get("data_sha256") and not requested["data_sha256"]:  # a missing file is no other setting
             check_data(requested["data"])
-        if stages and not os.path.isabs(record["asked"]["base"]):  # it may have started at another folder
-            record["asked"]["base"] = requested["base"]
+        if stages and not os.path.isabs(asked["base"]):  # it may have started at another folder
+            asked["base"] = requested["base"]
             base_stages = base_stages or (stage_id(resolve(base).sha256()),)
-        changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
+        changes = differences(_comparable(asked, requested), _comparable(requested, asked))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:
             trained = record["training"]
