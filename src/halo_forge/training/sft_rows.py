@@ -246,8 +246,7 @@ class Row:
     def _conversation(self, turns: list[Any]) -> JSONObject:
         messages = list(map(_message, turns))
         del self._turn_origins[: -len(messages)]  # the prompt, if the completion repeats it
-        has_system = any(message.get("role") == "system" for message in as_objects(messages))
-        if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
+        if "system" not in _roles(messages) and (names := self._present(_SYSTEM_PROMPTS)):
             self._turn_origins.insert(0, (self.names[names[0]], None))
             messages.insert(0, {"role": "system", "content": self._take(names[0])})
         return {"messages": messages, "tools": self._take("tools")}
@@ -264,18 +263,20 @@ def is_blank(value: object) -> bool:
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
     prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
-    has_system = any(first.get("role") == "system" for first in as_objects(prompt[:1]))
-    if has_system and completion[:1] == prompt[1:2]:  # the whole conversation, except for its system prompt
+    if _roles(prompt[:1]) == ["system"] and completion[:1] == prompt[1:2]:  # it lacks only the system prompt
         completion = prompt[:1] + completion
-    starts_with_answer = any(first.get("role") == "assistant" for first in as_objects(completion[:1]))
-    for start in range(1 if starts_with_answer else len(completion)):
+    for start in range(1 if _roles(completion[:1]) == ["assistant"] else len(completion)):
         end = start + len(prompt)
         if completion[start:end] == prompt:
             prompt, completion = completion[:end], completion[end:]
             break
-    if all(as_object(turn).get("role") in ("system", "user", "tool") for turn in completion):
+    if all(role in ("system", "user", "tool") for role in _roles(completion)):
         raise UnusableRow("'completion' adds no assistant message to the prompt; add one, or leave the row out")
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
+
+
+def _roles(turns: list[Any]) -> list[Any]:
+    return [as_object(turn).get("role") for turn in turns]
 
 
 def chatml_messages(text: str) -> list[JSONObject]:
