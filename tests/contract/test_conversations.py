@@ -19,8 +19,9 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.conversation import tools_of
 from halo_forge.training.conversations import THOUGHT, Encoded, Remark, Unlearnable
 from halo_forge.training.episodes import encode_episode, episode_messages
-from halo_forge.training.examples import IGNORED
+from halo_forge.training.examples import IGNORED, from_teacher
 from halo_forge.training.sft_data import read_data
+from halo_forge.types import Language, Problem, Sample
 from halo_forge.types.episode import AgentFormat, Call, Episode, Step
 from support.agents import FIX, bash, project, said, scripted
 from support.serving import serving
@@ -303,7 +304,9 @@ def test_a_model_that_does_not_think_learns_a_tag_beside_a_call_as_text(
 
 
 @pytest.mark.parametrize("template", ["qwen2_5", "qwen3"])
-@pytest.mark.parametrize(("answer", "thought"), [("a", "\n\n"), ("<think>\nHm.\n</think>\n\na", "Hm.")])
+@pytest.mark.parametrize(
+    ("answer", "thought"), [("a", "\n\n"), ("<think>\nHm.\n</think>\n\na", "Hm."), ("Hm.\n</think>\n\na", "Hm.")]
+)
 def test_thinking_that_is_empty_or_also_in_the_text_changes_nothing(
     student: Student, tmp_path: Path, template: str, answer: str, thought: str
 ) -> None:
@@ -359,3 +362,34 @@ def test_the_last_answer_ends_with_the_templates_token_and_not_with_that_of_the_
         return read([{"messages": turns}, {"messages": turns * 2}], student(template), tmp_path).examples
 
     assert examples("<|eot_id|>") == examples("")
+
+
+def test_a_prompt_in_the_models_own_template_may_end_before_the_thinking(
+    student: Student, words: Any, tmp_path: Path
+) -> None:
+    row = {"prompt": "<\uff5cUser\uff5c>q<\uff5cAssistant\uff5c>", "completion": "<think>Hm.</think>a"}
+    (example,) = read([row], student("deepseek_r1_distill"), tmp_path).examples
+    assert words.decode(example.input_ids[:-1]) == row["prompt"] + row["completion"]
+
+
+def test_an_answer_gets_no_second_empty_thinking_block(student: Student, words: Any, tmp_path: Path) -> None:
+    question, answer = {"role": "user", "content": "q"}, "<think>\n\n</think>\n\na"
+    tokenizer = student("qwen3_5_nothink")
+    pair = {"prompt": tokenizer.render_messages([question], (), ""), "completion": answer}
+    assert learned(read([pair], tokenizer, tmp_path), words) == ["a<|im_end|>"]
+    row = {"messages": [question, {"role": "assistant", "content": answer, THOUGHT: "Hm."}]}
+    assert learned(read([row], student("qwen3"), tmp_path), words) == ["<think>\nHm.\n</think>\n\na<|im_end|>\n"]
+
+
+def test_a_call_may_follow_an_empty_thinking_block_that_only_the_prompt_has(student: Student, words: Any) -> None:
+    check_sequences(student("gemma4_v10"), words, episode())
+
+
+@pytest.mark.parametrize(
+    ("template", "text"), [("muse_glimmer", " to=user<|message|>a"), ("qwen3_instruct_2507_v2", "a")]
+)
+def test_a_teachers_answer_gets_the_header_that_the_template_writes(
+    student: Student, words: Any, template: str, text: str
+) -> None:
+    example = from_teacher(student(template), Problem("p", "q", Language.PYTHON), Sample("p", 0, "a"), 1)
+    assert words.decode(example.answer[:-1]) == text

@@ -29,6 +29,9 @@ from halo_forge.types import JSONObject, thinking
 THOUGHT = "reasoning_content"  # the message key for the model's thinking
 _DUMMY_QUESTION = {"role": "user", "content": "?"}
 _HIDDEN_TAG = "halo-forge-hidden-tag"
+_EMPTY_THINKING_AT_END = re.compile(
+    "|".join(rf"{re.escape(marks.start)}\s*{re.escape(marks.end)}\s*\Z" for marks in thinking.MARKS)
+)
 _LEFT_CONTEXT = 64  # characters before a text that may affect its first token
 
 
@@ -39,7 +42,7 @@ class Unlearnable(ModelError):
 class Remark(Enum):
     """A note to the user about how answers are encoded. ``{}`` is replaced by the number of affected answers."""
 
-    THINKING = "the thinking of {} is not learned, because the model's chat template does not show it"
+    THINKING = "the thinking of {} is not learned with this model's chat template"
     TEXT = "the text beside the tool calls of {} is not learned, because the model's chat template does not show it"
     SPLIT = "the chat template rewrites earlier turns, so a new sequence starts at {}; training takes longer"
     INFERRED = "the conversation before {} may be incomplete, because an earlier version did not store its requests"
@@ -138,23 +141,23 @@ class _Encoder:
         if not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
             self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
             self._messages = list(map(_without_thought, self._messages))
+        if not self._tokenizer.has_template:
+            return list(map(self._plain_example, answers))
+
         self._drop_repeated_empty_thinking()
         is_one_text = len(answers) == 1 and THOUGHT not in self._messages[answers[0]] and not tools
-        if not self._tokenizer.has_template or (is_one_text and self._is_written_plainly(answers[0])):
-            return [self._plain_example(position) for position in answers]
+        if is_one_text and self._is_written_plainly(answers[0]):
+            return [self._plain_example(answers[0])]
         sequences = list(self._sequences())
         self.remarks[Remark.SPLIT] += len(sequences) - 1
         return [self._tokenized(parts) for parts in sequences]
 
     def _drop_repeated_empty_thinking(self) -> None:
-        """A template may end its prompt with an empty thinking block. An answer must not start with a second one."""
         for position in self._conversation.answers:
             message = self._messages[position]
-            text = _without_empty_thinking(message["content"])
-            if self._tokenizer.has_template and text != message["content"]:
-                prompt = self._render(self._messages[:position]).rstrip()
-                if any(prompt.endswith(marks.end) for marks in thinking.MARKS):
-                    self._messages[position] = message | {"content": text}
+            if thinking.thinks(message["content"]):
+                text = after_prompt(self._render(self._messages[:position]), message["content"])
+                self._messages[position] = message | {"content": text}
 
     def _is_written_plainly(self, position: int) -> bool:
         """Whether the template adds nothing to an answer, such as gpt-oss's channel. It may still strip indentation."""
@@ -219,13 +222,15 @@ class _Encoder:
 
         tag = thinking.trailing_start_mark(prompt)  # the prompt may end in a <think> that the finished turn lacks
         head = prompt.removesuffix(tag)
+        if not rendered.startswith(head) and "tool_calls" in message:  # or in an empty thinking block, as in Gemma 4
+            head = _EMPTY_THINKING_AT_END.sub("", head)
         if not rendered.startswith(head):
             return None
 
         answer = rendered.removeprefix(head)
         # A template may add an empty thinking block although the text has its own, or the model does not think.
         if self._tokenizer.thinking_marks is None or thinking.thinks(text):
-            answer = _without_empty_thinking(answer)
+            answer = without_empty_thinking(answer)
         return _continue_thinking(tag, answer)
 
     def _without_template(self, prompt: str, message: JSONObject) -> str:
@@ -252,7 +257,7 @@ class _Encoder:
 
         Qwen3 gives only its last answer an empty thinking block, and GLM ends one with the next message's first token.
         """
-        for text in (answer, _without_empty_thinking(answer)):
+        for text in (answer, without_empty_thinking(answer)):
             head = prompt + text
             if next_prompt.startswith(head) and (end := self._end_regex.match(next_prompt, len(head))):
                 return text + end["first"]
@@ -293,11 +298,20 @@ def _without_thought(message: JSONObject) -> JSONObject:
 def _without_redundant_thought(message: JSONObject) -> JSONObject:
     """Drop a separate thinking that is only white space, or that the message's text starts with anyway."""
     text = message["content"]
-    thinking_in_text = text[: thinking.answer_start(text) or 0]
-    return _without_thought(message) if message.get(THOUGHT, "").strip() in thinking_in_text else message
+    answer = strip_reasoning(text) if THOUGHT in message else None
+    thinking_in_text = "" if answer is None else text.removesuffix(answer)
+    if message.get(THOUGHT, "").strip() in thinking_in_text:
+        return _without_thought(message)
+    return message | {"content": without_empty_thinking(text)}
 
 
-def _without_empty_thinking(answer: str) -> str:
+def after_prompt(prompt: str, answer: str) -> str:
+    """A template may end its prompt with an empty thinking block. An answer must not start with a second one."""
+    has_block = any(prompt.rstrip().endswith(marks.end) for marks in thinking.MARKS)
+    return without_empty_thinking(answer) if has_block else answer
+
+
+def without_empty_thinking(answer: str) -> str:
     marks = thinking.marks_of(answer)
     if marks is None:
         return answer

@@ -14,7 +14,6 @@ from itertools import groupby, islice
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
-from halo_forge._util.files import is_of_a_run
 from halo_forge.errors import StoreError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
@@ -25,7 +24,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.results.result_file import starts_like_result
+from halo_forge.results.stages import stage_id
 from halo_forge.runs.inputs import download_model, trainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
@@ -45,7 +44,7 @@ from halo_forge.training.plan import PLAN, CyclePaths
 from halo_forge.training.references import passing_references
 from halo_forge.training.resources import DiskNeeds, model_bytes
 from halo_forge.training.result import TrainingResult
-from halo_forge.training.sft_data import as_problem_set, read_data
+from halo_forge.training.sft_data import as_problem_set, check_data, read_data
 from halo_forge.training.sft_rows import Columns
 from halo_forge.training.spec import SftSpec
 from halo_forge.training.summary import measured_training, training_figures
@@ -79,6 +78,8 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     check_installed()
     paths = SftPaths(Path(spec.output))
     _refuse_other_uses(paths.root)
+    if spec.fresh or not done_marker.is_complete(paths.root):
+        check_data(str(spec.data), names_columns=bool(spec.prompt_columns))
     source = download_model(find_model(str(spec.model)), listener, cancel)  # another file may stand in for it
     base = trainable(source, listener, cancel)
     outputs = training_outputs(paths, exports=spec.export is not None)
@@ -101,10 +102,9 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
 
 def _identity(spec: SftSpec, base: Path) -> JSONObject:
     """The settings that determine the outcome of the training."""
-    data, sha256 = Path(spec.data), None
-    if os.path.isfile(data):  # if not, the code that loads it reports any error
-        with files.store_errors(data):
-            sha256 = file_sha256(data)
+    data = Path(spec.data)
+    with files.store_errors(data):
+        sha256 = file_sha256(data) if os.path.isfile(data) else None
     columns = {"prompt_columns": list(spec.prompt_columns), "answer_columns": list(spec.answer_columns)}
     return (columns if spec.prompt_columns else {}) | {
         "model": str(spec.model),
@@ -125,9 +125,6 @@ def _train(
     cancel: threading.Event,
 ) -> JSONObject:
     """Read the data and train on it. Returns the metrics for ``sft.json``."""
-    if is_of_a_run(str(spec.data)) or starts_like_result(Path(spec.data)):
-        raise UserError(f"--data {spec.data} is the output of a run; write training data with halo-forge data export")
-
     paths = SftPaths(Path(spec.output))
     check_writable(paths.root, str(paths.root))
     done_marker.refuse_if_locked(paths.root)
@@ -204,12 +201,13 @@ def _references(
     if too_long := len(references) - len(data.examples):
         listener(Note(f"note: {pluralise(too_long, 'reference is', 'references are')} too long, and left out"))
     if not data.examples:
-        raise UserError(f"{problems.name} has no reference solution that can be learned; see halo-forge data check")
+        advice = "train a model with a longer context" if references else "see halo-forge data check"
+        raise UserError(f"{problems.name} has no reference solution that can be learned; {advice}")
     return data
 
 
 def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
-    """The encoder of the examples. A base model that has a chat template is trained to chat, as is usual in SFT."""
+    """The encoder of the examples. A base model's directory with a chat template learns to chat, as is usual in SFT."""
     if style is PromptStyle.AUTO:
         style = trained_style(resolve(base)) or style
     return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
@@ -225,12 +223,17 @@ def _refuse_other_uses(root: Path) -> None:
 def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     """Refuse a finished model that was trained with settings other than `requested`."""
     advice = "choose another --output, or keep it aside with --fresh"
+    base, stages = Path(requested["base"]), Checkpoint(paths.final_model).stages()
+    base_stages = Checkpoint(base).stages()
     try:
         record = json.loads(paths.record.read_bytes())
-        has_lost_hash = record["asked"].get("data_sha256") and not requested.get("data_sha256")
-        if has_lost_hash and record["asked"]["data"] == requested["data"] and not os.path.exists(requested["data"]):
-            raise UserError(f"{requested['data']}: no such file; give the file that {paths.root} was trained on")
-        changes = differences(_comparable(record["asked"], requested), _comparable(requested, record["asked"]))
+        asked = record["asked"]
+        if asked.get("data_sha256") and not requested["data_sha256"]:  # a missing file is no other setting
+            check_data(requested["data"])
+        if stages and not os.path.isabs(asked["base"]):  # it may have started at another folder
+            asked["base"] = requested["base"]
+            base_stages = base_stages or (stage_id(resolve(base).sha256()),)
+        changes = differences(_comparable(asked, requested), _comparable(requested, asked))
         counts_differently = record.get("halo_forge", "0.").startswith(("0.", "1.0.", "1.1."))
         if not changes and not counts_differently:
             trained = record["training"]
@@ -241,10 +244,8 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     if changes:
         shown = join_differences(changes, limit=6)
         raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
-
-    stages, base_stages = Checkpoint(paths.final_model).stages(), Checkpoint(Path(requested["base"])).stages()
     if stages and base_stages and base_stages[-1] not in stages:
-        raise StoreError(f"{paths.root} was trained from an earlier version of {requested['model']}; {advice}")
+        raise StoreError(f"{paths.root} was not trained from the weights that {requested['model']} has now; {advice}")
 
 
 def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:

@@ -4,7 +4,7 @@
 of ``prompt`` and ``completion``, ``messages`` with their ``tools``, or a ``text``. Files are read like problem files.
 `halo_forge.training.conversations` turns a conversation into tokens.
 
-Limits: images are refused.
+Limits: images are not read. A message that has one in its ``content`` is refused.
 """
 
 from __future__ import annotations
@@ -16,12 +16,13 @@ import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, ValidationError
 from pydantic_core import PydanticCustomError
 
-from halo_forge._util.files import Record, Source, open_file, read_records, stem
+from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_records, stem
 from halo_forge._util.tables import without_null
 from halo_forge.errors import (
     ProblemFileError,
@@ -41,13 +42,16 @@ from halo_forge.problems.fields import Characters, StrictRecord, Text, error_mes
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.registry import is_known_set
 from halo_forge.problems.rows import TEST_COLUMNS, has_tests
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.training.conversations import (
     THOUGHT,
     Conversation,
     Encoded,
     Unlearnable,
+    after_prompt,
     encode_conversation,
     plain_example,
+    without_empty_thinking,
     without_end,
 )
 from halo_forge.training.examples import Example, with_end
@@ -65,12 +69,14 @@ from halo_forge.training.sft_rows import (
     has_answers,
     is_blank,
 )
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import JSONObject, PromptStyle, thinking
 
+_WANTED = "a JSONL file, or a data set of the hub"
 _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of the rows not marked as bad; more suggest a misread file, or one for another model
+_CHATML_END = re.compile(r"<\|im_end\|>\s*\Z")
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
-    r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n)?"
+    r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n|system\n)?"
 )
 
 
@@ -155,11 +161,28 @@ def read_data(
     """
     source = Source(name, SampleFileError, COLUMNS if columns is None else columns.names)
     reader = _Reader(source, tokenizer, max_length, columns)
-    # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
-    if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):
+    if _is_on_hub(name):
         return reader.read(_hub_records(name, source), cancel)
-    with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
+    with open_file(name, source, wanted=_WANTED) as stream:
         return reader.read(read_records(stream, source), cancel)
+
+
+def check_data(name: str, *, names_columns: bool = False) -> None:
+    """Raise `UserError` for those mistakes in ``--data`` that show without a model."""
+    if is_of_a_run(name) or starts_like_result(Path(name)):
+        raise UserError(f"--data {name} is the output of a run; write training data with halo-forge data export")
+    if os.path.exists(name) or _is_on_hub(name):
+        return
+    if not is_known_set(name):
+        with open_file(name, Source(name, SampleFileError), wanted=_WANTED):  # its error suggests a similar file
+            return
+    if names_columns:
+        raise UserError(f"--data {name} is a problem set; leave --prompt-columns and --answer-columns out")
+
+
+def _is_on_hub(name: str) -> bool:
+    """``data/answers.jsonl`` has the form of a hub id too, but is a file."""
+    return is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name)
 
 
 def as_problem_set(name: str) -> ProblemSet | None:
@@ -273,6 +296,7 @@ class _Reader:
         return encoded
 
     def _pair(self, prompt: str, completion: str) -> Encoded:
+        completion = after_prompt(prompt, completion)
         if is_blank(without_end(self.tokenizer, completion)):
             raise UnusableRow("the answer has only an end token; leave the row out")
         if self.tokenizer.style is not PromptStyle.CHAT:
@@ -283,17 +307,20 @@ class _Reader:
                 tokens = with_bos  # many scripts remove the template's BOS, because their trainer adds one
         else:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
-            asked = chatml_messages(prompt)
-            if messages := chatml_messages(prompt + completion):
+            asked, messages = chatml_messages(prompt), chatml_messages(prompt + completion)
+            if asked and asked[-1]["role"] == "user" and len(messages) <= len(asked):  # the answer has no header
+                turns = continued(asked, [{"role": "assistant", "content": _CHATML_END.sub("", completion)}])
+            elif messages:
                 whole_in_prompt = [a for a, b in zip(asked, messages, strict=False) if a == b]
                 turns = continued(whole_in_prompt, messages)
-            elif asked and asked[-1]["role"] == "user":  # it was written without the start of the answer's turn
-                turns = continued(asked, turns[1:])
             return self._conversation({"messages": turns})
         return Encoded([plain_example(self.tokenizer, tokens, completion)], fingerprints=[_raw_fingerprint(prompt)])
 
     def _is_in_own_template(self, prompt: str) -> bool:
-        return bool(self._template_ending) and prompt.rstrip().endswith(self._template_ending)
+        ending = self._template_ending
+        header = ending.removesuffix(thinking.trailing_start_mark(ending)).rstrip()
+        endings = (ending,) if "<|im_start|>" in ending else (ending, header)  # converting ChatML adds the <think>
+        return bool(header) and prompt.rstrip().endswith(endings)
 
     @cached_property
     def _template_start(self) -> int:
@@ -306,7 +333,7 @@ class _Reader:
         return rendered.rpartition(QUESTION[0]["content"])[2].strip()
 
     def _text(self, text: str) -> Encoded:
-        """A conversation in ChatML is learned like any other. Any other text is learned as a whole, as TRL does."""
+        """A chat model learns ChatML like any conversation. Any other text is learned as a whole, as TRL does."""
         if self.tokenizer.style is PromptStyle.CHAT and (messages := chatml_messages(text)):
             return self._conversation({"messages": messages})
         if is_blank(body := without_end(self.tokenizer, text)):
@@ -325,8 +352,7 @@ class _Reader:
         if self.tokenizer.style is not PromptStyle.CHAT:
             what = "'messages' has a conversation, which needs a chat model and --prompt-style chat"
             raise UnreadableRow(f"{what}; otherwise give texts as 'prompt' and 'completion'")
-        questions = [message.content for message in data.messages if message.role == "user"]
-        if any(map(TURN_START.match, questions)):
+        if any(TURN_START.match(message.content) for message in data.messages if message.role == "user"):
             what = "a prompt is written in a chat template already, and would get the model's template too"
             raise UnreadableRow(f"{what}; give its plain text, or a prompt with --prompt-style completion")
         for position, message in enumerate(data.messages):
@@ -344,9 +370,8 @@ class _Reader:
                 turn["content"] = without_end(self.tokenizer, turn["content"])
         answers = _answer_positions(self.tokenizer, data.messages)
         encoded = encode_conversation(self.tokenizer, Conversation(messages, data.tools or (), answers, self.where))
-        if all(map(is_blank, questions)):  # then the system prompt has the task
-            questions = [message["content"] for message in messages if message["role"] == "system"]
-        return replace(encoded, fingerprints=list(map(Fingerprint.of_text, questions)))
+        prompts = (message.content for message in data.messages if message.role in ("system", "user"))
+        return replace(encoded, fingerprints=[Fingerprint.of_text(text) for text in prompts if not is_blank(text)])
 
 
 def _raw_fingerprint(text: str) -> Fingerprint:
@@ -363,6 +388,7 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord])
         raise UnusableRow("every message before the answer is empty; add a question, or leave the row out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
-        if is_blank(without_end(tokenizer, messages[position].content)) and not messages[position].tool_calls:
+        text = without_empty_thinking(without_end(tokenizer, messages[position].content))
+        if is_blank(text) and not messages[position].tool_calls:
             raise UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

@@ -30,9 +30,9 @@ _ROLES = {"human": "user", "gpt": "assistant", "model": "assistant", "developer"
 _SHAREGPT_KEYS = {"role": "from", "content": "value"}
 _OUR_FIELD = re.compile(r"'(prompt|completion|text|messages)(?:\[(\d+)\])?(?:\.([^']+))?'")  # 'messages[1].role'
 _SQL = re.compile(r"\W*(SELECT|WITH)\b.*\bFROM\b", re.DOTALL | re.IGNORECASE)
-_CHATML_TURN = re.compile(  # a turn without its end token ends where the next one starts
+_CHATML_TURN = re.compile(  # a turn ends at an end token that is not quoted, or where the next one starts
     r"<\|im_start\|>(assistant|\w+(?=\r?\n))\r?\n?(.*?)"
-    r"(?:<\|im_end\|>|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\Z)\s*",
+    r"(?:<\|im_end\|>(?![\"'`])|\r?\n?(?=<\|im_start\|>\w+\r?\n)|\r?\n(?=<\|im_start\|>assistant)|\Z)\s*",
     re.DOTALL,
 )
 _SPECIAL_TOKENS = re.compile(r"(<[^<>\s]+>|\s)*")  # many scripts put BOS and EOS around a conversation
@@ -43,8 +43,8 @@ _PYTHON_MESSAGES = (("'role': 'user'", "'content': "), ("'from': 'human'", "'val
 NAME_COLUMNS = "give --prompt-columns and --answer-columns"
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
-    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|<\uff5cUser\uff5c>|\[INST\]|"
-    r"<start_of_turn>|<\|turn>)"
+    r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|\[INST\]|\[gMASK\]|"
+    r"<\uff5c(User|System)\uff5c>|<start_of_turn>|<\|turn>|<\|START_OF_TURN_TOKEN\|>|\[SYSTEM_PROMPT\])"
 )
 
 
@@ -80,9 +80,10 @@ class Row:
         data = _with_only_instance(data)
         self.names = {name.lower(): name for name in (*header, *data)}
         data = {name: _with_parsed_messages(value) for name, value in data.items() if not _is_missing(value)}
-        self._cells = {name.lower(): value for name, value in data.items()}
+        self._filled = {name: value for name, value in data.items() if value not in ("", [])}
+        self._cells = {name.lower(): value for name, value in (*data.items(), *self._filled.items())}
         self._text = str(self._cells.get("text", ""))
-        self.unread = {name.lower(): name for name, value in data.items() if value not in ("", [])}
+        self.unread = {name.lower(): name for name in self._filled}
         self._origins: dict[str, str] = {}  # the column of the completion, and that of the prompt, text or messages
         self._turn_origins: list[tuple[str, Any]] = []  # where each message is in the row, and what is written there
 
@@ -117,9 +118,8 @@ class Row:
             if "text" in self.names and question is None and answer is None:
                 return {"text": ""}
 
-        if isinstance(question, str) and _is_message_list(parse_if_json(question)):  # in CSV
-            question, answer = parse_if_json(question), _as_messages(parse_if_json(answer)) or answer
-        _refuse_python_syntax(question, "the prompt")
+        if isinstance(question, str):
+            question, answer = _parsed_pair(question, answer)
         if is_blank(question) or is_blank(answer):
             return {"prompt": question, "completion": answer}
         if _is_message_list(question) or _is_message_list(answer):  # TRL's pair of messages
@@ -174,6 +174,8 @@ class Row:
 
     def _take(self, name: str) -> Any:
         """The value of a column; ``None`` if it is empty, or has been used already."""
+        if any(other.lower() == name and value != self._cells[name] for other, value in self._filled.items()):
+            raise UnreadableRow(f"two columns are called {name}, apart from their letter case; rename one")
         return self._cells[name] if self.unread.pop(name, None) else None
 
     def _answer(self) -> Any:
@@ -181,8 +183,8 @@ class Row:
         has_other_layout = "prompt" in self.names and self._cells.keys().isdisjoint(("prompt", "completion"))
         columns = ["completion"] if "completion" in self.names and not has_other_layout else others
         names = self._present(columns)
-        has_text = any(isinstance(self._cells.get(name), str) for name in columns)
-        if "question" in self.unread and _SQL.match(str(self._cells.get("query"))) and not has_text:
+        lacks_answer = all(isinstance(self._cells.get(name), dict | list) for name in columns)
+        if lacks_answer and "question" in self.unread and _SQL.match(str(self._cells.get("query"))):
             names = ["query"]  # as in Spider, whose `sql` is the parsed query
         if not names:
             self._origins["completion"] = self.names[columns[0]] if columns else ""
@@ -223,6 +225,8 @@ class Row:
 
     def _history(self) -> list[Any]:
         """The messages in Alpaca's pairs of a question and its answer."""
+        if self._columns is not None and not isinstance(parse_if_json(self._cells.get("history")), list):
+            return []  # a table with its own names may mean anything by this one
         history, turns = parse_if_json(self._take("history")) or [], []
         for number, pair in enumerate(history if isinstance(history, list) else [history]):
             if not isinstance(pair, list) or len(pair) != 2:
@@ -242,8 +246,7 @@ class Row:
     def _conversation(self, turns: list[Any]) -> JSONObject:
         messages = list(map(_message, turns))
         del self._turn_origins[: -len(messages)]  # the prompt, if the completion repeats it
-        has_system = any(message.get("role") == "system" for message in as_objects(messages))
-        if not has_system and (names := self._present(_SYSTEM_PROMPTS)):
+        if "system" not in _roles(messages) and (names := self._present(_SYSTEM_PROMPTS)):
             self._turn_origins.insert(0, (self.names[names[0]], None))
             messages.insert(0, {"role": "system", "content": self._take(names[0])})
         return {"messages": messages, "tools": self._take("tools")}
@@ -260,15 +263,20 @@ def is_blank(value: object) -> bool:
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
     prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
-    starts_with_answer = any(first.get("role") == "assistant" for first in as_objects(completion[:1]))
-    for start in range(1 if starts_with_answer else len(completion)):
+    if _roles(prompt[:1]) == ["system"] and completion[:1] == prompt[1:2]:  # it lacks only the system prompt
+        completion = prompt[:1] + completion
+    for start in range(1 if _roles(completion[:1]) == ["assistant"] else len(completion)):
         end = start + len(prompt)
         if completion[start:end] == prompt:
             prompt, completion = completion[:end], completion[end:]
             break
-    if all(as_object(turn).get("role") in ("system", "user", "tool") for turn in completion):
+    if all(role in ("system", "user", "tool") for role in _roles(completion)):
         raise UnusableRow("'completion' adds no assistant message to the prompt; add one, or leave the row out")
     return [turn | {"weight": 0} if isinstance(turn, dict) else turn for turn in prompt] + completion
+
+
+def _roles(turns: list[Any]) -> list[Any]:
+    return [as_object(turn).get("role") for turn in turns]
 
 
 def chatml_messages(text: str) -> list[JSONObject]:
@@ -280,9 +288,10 @@ def chatml_messages(text: str) -> list[JSONObject]:
 
 def _with_only_instance(data: JSONObject) -> JSONObject:
     """Self-Instruct's tasks have their ``input`` and ``output`` in a list, which usually has one entry."""
-    match data.get("instances"):
+    column = next((name for name in data if name.lower() == "instances"), "instances")
+    match parse_if_json(data.get(column)):
         case [dict(instance)]:
-            return {name: value for name, value in data.items() if name != "instances"} | instance
+            return {name: value for name, value in data.items() if name != column} | instance
     return data
 
 
@@ -290,6 +299,18 @@ def _with_parsed_messages(cell: Any) -> Any:
     """Parquet, as ``data export`` writes it, has a JSON text for each message if their keys differ."""
     items = list(map(parse_if_json, cell)) if isinstance(cell, list) else []
     return _as_messages(items) or cell
+
+
+def _parsed_pair(question: str, answer: Any) -> tuple[Any, Any]:
+    """CSV has messages as texts. An answer may be meant as JSON, unless it follows messages or repeats its question."""
+    _refuse_python_syntax(question, "the prompt")
+    if repr(question) in str(answer):
+        _refuse_python_syntax(answer, "the answer")
+    turns = _as_messages(parse_if_json(answer))
+    if _is_message_list(asked := parse_if_json(question)):
+        return asked, turns or answer
+    repeats_question = len(turns) > 1 and any(question in turn.values() for turn in as_objects(turns))
+    return question, turns if repeats_question else answer
 
 
 def _refuse_python_syntax(cell: object, what: str) -> None:
@@ -322,6 +343,8 @@ def _is_message_list(value: object) -> bool:
 
 
 def _as_text(value: object) -> str:
+    if isinstance(value, bytes):  # some programs write Parquet's texts so
+        return value.decode(errors="replace")
     return json.dumps(value, ensure_ascii=False, default=str) if isinstance(value, list | dict | bool) else str(value)
 
 
@@ -346,7 +369,8 @@ def _message(turn: Any) -> Any:
     role, content = str(message.get("role")).lower(), message.get("content")
     if "role" in message:
         message["role"] = _ROLES.get(role, role)
-    if content is None and (message.get("role") == "assistant" or message.get("tool_calls")):  # as servers send it
+    is_reply = message.get("role") == "assistant" or message.get("tool_calls")  # servers may send one without content
+    if content is None and (is_reply or "content" in message):
         message["content"] = ""
     if isinstance(content, list) and not any(isinstance(part, str) for part in content):  # validation refuses strings
         if any(part.get("type") in ("reasoning", "thinking") for part in as_objects(content)):

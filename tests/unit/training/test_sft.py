@@ -17,6 +17,7 @@ from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.directories import model_directory, resolve
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.results.stages import stage_id
 from halo_forge.runs import inputs
 from halo_forge.store.ownership import declare
 from halo_forge.training import done_marker, sft
@@ -32,6 +33,7 @@ from halo_forge.training.sft import (
     _refuse_other_settings,
     _refuse_other_uses,
 )
+from halo_forge.training.sft_data import check_data
 from halo_forge.training.spec import RaftSpec, SftSpec, weight_type
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import ignore
@@ -250,8 +252,19 @@ def test_a_missing_data_file_is_not_called_another_setting(tmp_path: Path) -> No
     place = SftPaths(tmp_path)
     asked = {"model": "m", "base": "m", "data": str(tmp_path / "a.jsonl"), "data_sha256": "ab", "settings": {}}
     place.record.write_text(json.dumps({"asked": asked}))
-    with pytest.raises(UserError, match=r"a\.jsonl: no such file; give the file that .* was trained on"):
-        _refuse_other_settings(place, asked | {"data_sha256": None})
+    for name in ("a.jsonl", "b.jsonl"):
+        with pytest.raises(UserError, match=f"{name}: no such file"):
+            _refuse_other_settings(place, asked | {"data": str(tmp_path / name), "data_sha256": None})
+
+
+@pytest.mark.parametrize(("data", "says"), [("typo.jsonl", "no such file"), ("demo-train", "is a problem set")])
+def test_wrong_data_is_refused_before_the_model_is_fetched(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, data: str, says: str
+) -> None:
+    monkeypatch.setattr(sft, "check_installed", lambda: None)
+    spec = SftSpec(model="m", data=data, output=tmp_path, prompt_columns="a", answer_columns="b")
+    with pytest.raises(UserError, match=says):
+        sft.execute(spec, ignore, threading.Event())
 
 
 def test_other_settings_are_named_and_a_record_that_is_none_too(tmp_path: Path) -> None:
@@ -303,7 +316,24 @@ def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Pat
     _refuse_other_settings(place, asked)
 
     record_style(base, PromptStyle.CHAT, ["a", "x"])
-    with pytest.raises(StoreError, match=r"from an earlier version of m; .*--fresh"):
+    with pytest.raises(StoreError, match=r"not trained from the weights that m has now; .*--fresh"):
+        _refuse_other_settings(place, asked)
+
+
+def test_a_base_with_a_relative_path_is_recognised_from_another_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place, asked = SftPaths(tmp_path), _identity(SftSpec(**PLAIN), Path("m"))
+    place.record.write_text(json.dumps({"asked": asked, "halo_forge": "1.1.0"}))
+    monkeypatch.chdir(tmp_path)
+    for name in ("first/m", "m", "final_model"):
+        Path(name).mkdir(parents=True)
+        Path(name, "config.json").write_text("{}")
+        Path(name, "model.safetensors").write_text(name)
+    record_style(place.final_model, PromptStyle.CHAT, [stage_id(resolve(Path("first/m")).sha256()), "b"])
+
+    _refuse_other_settings(place, asked | {"base": "first/m"})
+    with pytest.raises(StoreError, match="not trained from the weights"):
         _refuse_other_settings(place, asked)
 
 
@@ -336,11 +366,8 @@ def test_the_files_of_a_run_are_no_training_data(tmp_path: Path, name: str) -> N
     (tmp_path / "qwen2.5.run.json").write_text('{"problems": {}}')
     for texts in ("qwen2.5.samples.jsonl", "qwen2.5.generated.jsonl"):
         (tmp_path / texts).write_text('{"problem_id": "a", "index": 0, "text": "echo ok"}\n')
-    spec = SftSpec(model="m", data=tmp_path / name, output=tmp_path / "sft")
-
-    unused: Any = object()
     with pytest.raises(UserError, match="is the output of a run; write training data with halo-forge data export"):
-        sft._train(spec, unused, Path("m"), unused, ignore, threading.Event())
+        check_data(str(tmp_path / name))
 
 
 def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
@@ -360,4 +387,4 @@ def test_a_training_knows_the_file_that_stands_in_for_a_built_in_model(
     monkeypatch.setattr(sft, "check_installed", lambda: None)
     monkeypatch.setattr(sft, "trainable", trainable)
     with pytest.raises(UserError, match=r"unpacking .*Q8_0\.gguf"):
-        sft.execute(SftSpec(model="smollm2-135m", data="a.jsonl", output=tmp_path), ignore, threading.Event())
+        sft.execute(SftSpec(model="smollm2-135m", data="demo-train", output=tmp_path), ignore, threading.Event())

@@ -22,6 +22,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint, matches
+from halo_forge.training import sft
 from halo_forge.training.examples import Example, context_length, load_tokenizer
 from halo_forge.training.exporting.writing import write_rows
 from halo_forge.training.sft import _references
@@ -30,6 +31,7 @@ from halo_forge.training.sft_rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import Language, Problem, PromptStyle
 from halo_forge.types.project import Project, Tree
+from support.rafting import candidate
 
 END = 2  # <|im_end|> of the real tokenizer, and of the one here
 LONG = 10_000
@@ -231,6 +233,14 @@ def chatml(*turns: dict[str, str]) -> str:
             {"system": "s", "prompt": chatml(*TURNS[:2]) + "<|im_start|>assistant\n", "output": "a"},
             [("[s:s][u:q]", "a|")],
         ),
+        ({"question": "q", "query": "Select one from it", "answer": 7}, [("[u:q\n\nSelect one from it]", "7|")]),
+        ({"instruction": "q", "Instances": '[{"output": "a"}]'}, [("[u:q]", "a|")]),
+        ({"question": "q", "answer": "a", "Answer": "", "id": 1, "ID": 2}, [("[u:q]", "a|")]),
+        ({"prompt": TURNS[:2], "completion": TURNS[1:3]}, [("[s:s][u:q]", "a|")]),
+        ({"prompt": "<|im_start|>user\nq\n<|im_start|>assistant", "completion": "a"}, [("[u:q]", "a|")]),
+        ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>"}, [("[u:q]", "a|")]),
+        ({"prompt": chatml(TURNS[1]), "completion": "<br>"}, [("[u:q]", "<br>|")]),
+        ({"text": chatml(TURNS[1], TURNS[2] | {"content": "'<|im_end|>'"})}, [("[u:q]", "'<|im_end|>'|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
         ({"text": "x = 1|"}, [("x", " = 1|")]),
         (
@@ -295,6 +305,8 @@ def test_named_columns_may_hold_messages_or_dates(file: Callable[..., str]) -> N
         read_named(file({"ask": "q", "say": [{"role": "bot", "content": "a"}]}), "ask", "say")
     whole = {"prompt": "q", "chosen": [*sharegpt["conversations"], sharegpt["chosen"]]}
     assert read_named(file(whole), "prompt", "chosen") == [("[u:q]", "a|")]
+    binary = Row({"ask": b"q", "say": b"a"}, Columns(["ask"], ["say"]))
+    assert binary.converted(True, lambda _: False) == PAIR
     row = Row({"day": date(2026, 1, 2), "say": {"ok": True}}, Columns(["day"], ["say"]))  # as Parquet has it
     assert row.converted(True, lambda _: False) == {"prompt": "2026-01-02", "completion": '{"ok": true}'}
 
@@ -526,6 +538,13 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({"messages": calling(), "system": "s"}, "'messages[1]' has tool calls, and 'tools' is missing"),
         ({"messages": [MESSAGE, {"role": "user"}], "system": "s"}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": " "}], "system": "s"}, "'messages[1].content' is empty"),
+        ({"prompt": "q", "completion": str(TURNS[1:3])}, "the answer is a list of messages in Python's syntax"),
+        ({"question": "q", "query": "SELECT a FROM b", "answer": None}, "'answer' is empty"),
+        ({"question": "q", "answer": "a", "Answer": "b"}, "two columns are called answer"),
+        ({"messages": [MESSAGE | {"content": None}, TURNS[2]]}, "every message before the answer is empty"),
+        ({**PAIR, "prompt": "[gMASK]<sop><|user|>q<|assistant|>"}, "a prompt is written in a chat template already"),
+        ({"messages": [MESSAGE, TURNS[2] | {"content": "<think>\n</think>"}]}, "'messages[1].content' is empty"),
+        ({"prompt": "<think></think>", "completion": "<think></think>"}, "the answer has only an end token"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
@@ -724,6 +743,7 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
     question, answer = '[{"role": "user", "content": "q"}]', '[{"role": "assistant", "content": "a"}]'
     assert examples(question, answer) == examples(question, "a") == [("[u:q]", "a|")]
     assert examples("q", answer) == [("[u:q]", f"{answer}|")]  # a model may be taught to write JSON
+    assert examples("q", json.dumps(TURNS[1:3])) == [("[u:q]", "a|")]
     assert examples(question, '[{"x": 1}]') == [("[u:q]", '[{"x": 1}]|')]
     assert examples('[{"x": 1}]', "[1]") == [('[u:[{"x": 1}]]', "[1]|")]
 
@@ -834,6 +854,7 @@ def test_a_problem_in_a_text_is_recognised_as_learned(file: Callable[..., str]) 
     [
         "<|im_start|>user\n{}<|im_end|>\n<|im_start|>assistant\n",
         "<|start_header_id|>user<|end_header_id|>\n\n{}<|eot_id|><|start_header_id|>assistant<|end_header_id|>\n\n",
+        "<|im_start|>system\n{}<|im_end|>\n<|im_start|>assistant\n",
         "<bos><start_of_turn>user\n{}<end_of_turn>\n<start_of_turn>model\n",
         "<bos><|turn>user\n{}<turn|>\n<|turn>model\n",
         "<s>[INST] <<SYS>>\nBe brief\n<</SYS>>\n{}[/INST]",
@@ -847,7 +868,7 @@ def test_a_problem_in_a_chat_template_is_recognised_as_learned(file: Callable[..
     assert matches(data.fingerprints, [Fingerprint.of_text(prompt)]) == [{0, 1}]
 
 
-@pytest.mark.parametrize("question", [[], [{"role": "user", "content": ""}]])
+@pytest.mark.parametrize("question", [[], [{"role": "user", "content": ""}], [MESSAGE]])
 def test_a_problem_in_the_system_prompt_is_recognised_as_learned(file: Callable[..., str], question: list[Any]) -> None:
     prompt = "Write a function that adds up the even numbers of a list."
     messages = [{"role": "system", "content": prompt}, *question, {"role": "assistant", "content": "a"}]
@@ -863,3 +884,15 @@ def test_a_guess_about_the_file_is_told(tmp_path: Path) -> None:
 def test_a_prompt_in_chatml_may_end_with_the_users_turn(file: Callable[..., str]) -> None:
     name = file({"prompt": chatml(*TURNS[:4]), "completion": "b"})
     assert shown(read(name)) == [("[s:s][u:q][a:a][u:r]", "b|")]
+
+
+def test_references_that_are_too_long_are_not_blamed_on_the_set(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sft, "passing_references", lambda *_: [candidate("a", 0)])
+    monkeypatch.setattr(sft, "from_teacher", lambda *_: Example((1,), (2,)))
+    problems = ProblemSet("long", "long", (Problem("a", "Write f.", Language.PYTHON),))
+    with pytest.raises(HaloForgeError, match="train a model with a longer context"):
+        _references(problems, CHAT, 1, print, threading.Event())
+
+
+def test_named_columns_may_stand_beside_another_kind_of_history(file: Callable[..., str]) -> None:
+    assert read_named(file({"ask": "q", "say": "a", "history": "long"}), "ask", "say") == [("[u:q]", "a|")]
