@@ -14,7 +14,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from halo_forge.errors import StoreError
-from halo_forge.models.directories import model_directory
+from halo_forge.models.directories import Checkpoint, has_whole_weights, model_directory
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
@@ -102,8 +102,7 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
-    directory = model_directory(Path(stored["model"]))  # if that path is relative, the project may have moved
-    if directory is not None and os.path.realpath(directory) == new["base"]:
+    if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
         old["base"] = new["base"]
     is_corrected = _has_corrected_problems(paths, stored, requested)
     if is_corrected:
@@ -117,6 +116,14 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
         advice = "choose another --output, or keep it aside with --fresh"
         raise StoreError(f"{paths.root} holds a run with other settings ({join_differences(refused, 6)}); {advice}")
     return bool(differences(old, new)) or is_corrected
+
+
+def _has_moved(stored: JSONObject, base: Path) -> bool:
+    """Whether the stored run's model, typed as a relative path, was moved or copied to `base` with its project."""
+    directory, earlier = model_directory(Path(stored["model"])), Path(stored["base"])
+    if directory is None or directory.resolve() != base:
+        return False
+    return not has_whole_weights(earlier) or Checkpoint(earlier).sha256() == Checkpoint(base).sha256()
 
 
 def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:

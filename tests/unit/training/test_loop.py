@@ -573,6 +573,24 @@ def test_a_run_resumes_from_another_working_directory(
         check_resumable(place, replace(PLAN, model="other", base=Path("other")), knows_base=True)
 
 
+@pytest.mark.parametrize("is_copy", [True, False])
+def test_another_folders_model_of_the_same_name_needs_the_same_weights(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_copy: bool
+) -> None:
+    plan = replace(PLAN, model="base")
+    for project in ("first", "second"):
+        shutil.copytree(Path(__file__).parents[2] / "golden/earlier/d936599d/model", tmp_path / project / "base")
+    monkeypatch.chdir(tmp_path / "first")
+    claim(place := RunPaths(tmp_path / "out"), plan)
+
+    monkeypatch.chdir(tmp_path / "second")
+    if not is_copy:
+        weights = Path("base/model.safetensors")
+        weights.write_bytes(weights.read_bytes()[:-4] + b"else")
+    with nullcontext() if is_copy else pytest.raises(StoreError, match=r"\(base: "):
+        check_resumable(place, plan, knows_base=True)
+
+
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     assert stored_defaults(RunPaths(tmp_path)) is None
     place = begun(tmp_path, done=1)
