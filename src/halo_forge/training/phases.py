@@ -301,8 +301,8 @@ class PhaseRunner:
     ) -> None:
         if rounds is not None:  # the result covers only the samples that every problem gets
             samples = min(rounds.first().values())
-        if rejudge := self._needs_rejudging(output):
-            output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
+        if rejudge := self._needs_rejudging(output):  # otherwise the phase would look complete if it is interrupted
+            files.atomic_write(phase_record(output), [encode_line({"samples": 0, "outdated": True})])
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
         spec_class = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
@@ -361,7 +361,7 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
         record = next(intact_lines(phase_record(result), decode_line), {})  # earlier releases wrote none
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
-        is_judged = allow_unjudged or unscored <= record.get("unscored", 0)
+        is_judged = "outdated" not in record and (allow_unjudged or unscored <= record.get("unscored", 0))
         return missing == 0 and is_judged and (allow_lost or _has_all_samples(RunFiles.of(result), data, record))
     except (OSError, ValueError, KeyError):
         return False

@@ -145,8 +145,9 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
     if "common" in stored:  # those versions also spelled some ids differently
         return all(len(stored[part]) == len(requested[part]) for part in SPLITS)
 
-    first_phases = (read_identity(RunFiles.of(path)) for path in (paths.baseline, paths.cycle(1).samples))
-    is_earlier = any(identity is not None and identity.get("format") != FORMAT for identity in first_phases)
+    first_phases = (paths.baseline, paths.cycle(1).samples, paths.cycle(1).dev)  # each may have refused an edited file
+    identities = (read_identity(RunFiles.of(result)) for result in first_phases)
+    is_earlier = any(identity is not None and identity.get("format") != FORMAT for identity in identities)
     return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
 
 

@@ -12,6 +12,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from gguf import GGUFWriter
@@ -324,6 +325,19 @@ def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Pat
     assert (record["prompt_tokens"], record["usd"], record["seconds"]) == (None, None, 2.0)
 
 
+def test_a_phase_that_refuses_to_be_judged_again_keeps_its_result(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(phases, "execute_in_child", Mock(side_effect=StoreError("other prompts")))
+    result = drawn(tmp_path, kept=3, unscored=0)
+    RunFiles.of(result).run.write_text(json.dumps({"format": FORMAT - 1}))
+    run = replace(runner(PLAN, tmp_path), rejudges_earlier=True)
+    with pytest.raises(StoreError):
+        run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, result)
+    assert result.exists()
+    assert not is_complete(result, allow_unjudged=True)
+
+
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
     drawn(tmp_path, kept=3, unscored=0).unlink()
@@ -604,9 +618,10 @@ def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     check_resumable(place, first, knows_base=True)
 
 
-def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path) -> None:
+@pytest.mark.parametrize("phase", ["baseline", "cycle_1/samples", "cycle_1/dev"])
+def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path, phase: str) -> None:
     place = begun(tmp_path, done=1)
-    baseline = tmp_path / "baseline.run.json"
+    baseline = tmp_path / f"{phase}.run.json"
     corrected = replace(PLAN, hashes=("read", "differently", "now"))
     baseline.write_text(json.dumps({"format": FORMAT}))
     with pytest.raises(StoreError, match="other settings"):
