@@ -293,7 +293,7 @@ def _teacher_record(samples: Path, sampled: JSONObject) -> JSONObject:
 
 
 def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
-    """The contents of a cycle's `cycle.json`, with the scores of its model on the dev problems."""
+    """A cycle's `cycle.json`, whose verdicts are those it was trained with, and its model's current dev scores."""
     record: JSONObject = json.loads(cycle_paths.record.read_bytes())
     record["dev"] = sampling_figures(cycle_paths.dev) if cycle_paths.dev.exists() else None
     return record
