@@ -21,9 +21,10 @@ from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside, set_aside_from
+from halo_forge.training import done_marker
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
-from halo_forge.training.outputs import phase_outputs, training_outputs
+from halo_forge.training.outputs import phase_outputs, raft_outputs, training_outputs
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
 from halo_forge.types import JSONObject
@@ -236,12 +237,14 @@ def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
-    The end time is that of the newest JSON file, such as a sample or checkpoint, so call this before any write. Other
-    files don't count, because the user may send the command's output to this directory.
+    The end time is that of the run's newest JSON file, such as a sample or checkpoint, so call this before any write.
+    Other files don't count, because the user may send the command's output to this directory.
     """
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
-        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in paths.root.rglob("*.json*"))
+        own = {output.path for output in raft_outputs(paths, exports=False)}
+        written = (path for path in paths.root.rglob("*.json*") if path in own or path.name == done_marker.NAME)
+        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in written)
         _write_sessions(paths, sessions)
     return sessions
 

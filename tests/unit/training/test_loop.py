@@ -670,7 +670,8 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     (tmp_path / "run.lock").touch()
     for path in tmp_path.rglob("*"):
         os.utime(path, (1100.0, 1100.0))
-    (tmp_path / "nohup.out").touch()
+    for name in ("nohup.out", "printed.json"):
+        (tmp_path / name).touch()
     claim(place, OTHERWISE)  # which writes another plan
     close_session(place)
     assert 100 <= session_seconds(place) < 130
