@@ -35,7 +35,7 @@ from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import files_with_work, read_identity
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
@@ -313,6 +313,8 @@ class PhaseRunner:
         except JudgedDifferently:  # the plan is unchanged, so a tool was updated; training has no --rejudge
             result = self._run(spec.model_copy(update={"rejudge": True}), rounds)
         if result.total_missing:
+            if files_with_work(RunFiles.of(output)) == [output]:  # without a sample, the teacher may still change
+                files.remove(output)
             raise PhaseFailed(f"{output} is not complete")
         record: JSONObject = {"samples": _count_samples(RunFiles.of(output).samples)}  # the result lacks later rounds
         if result.total_unscored and not for_training:

@@ -795,6 +795,23 @@ def test_an_unfinished_phase_is_judged_again_after_a_tool_was_updated(tmp_path: 
     assert strict_counts(output) == {"a": (8, 0)}
 
 
+@pytest.mark.slow
+def test_a_teacher_with_tries_that_gave_no_sample_can_be_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_problems("a")
+    write_answers(other=["echo no"])
+    teacher = Teacher("scripted:m.jsonl", RunSettings(tries=2, workers=1, hardware_metrics=False))
+    plan, place = replace(PLAN, train_prompts="p.jsonl", teacher=teacher), RunPaths(tmp_path)
+    claim(place, plan)
+    with pytest.raises(PhaseFailed):
+        runner(plan, tmp_path).sample_teacher(
+            teacher, PromptStyle.CHAT, place.ids("train"), place.cycle(1).samples, None
+        )
+    check_resumable(place, replace(plan, teacher=Teacher("big")), knows_base=True)
+
+
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
     ours = cycles(replace(PLAN, settings=RunSettings(tries=2)), tmp_path)
     first = ours.paths.cycle(1)
