@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
 OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
+STOPPED_EARLY_NOTE = "generating stopped early: "
 _RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
@@ -84,7 +85,7 @@ def deliver(
         listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; {how_to_judge_again(result, ())}"))
     if failure is not None:
         remedy = "" if "--fresh" in failure else f"; {advice}"  # a run that has to start over can't be resumed
-        listener(Note(f"generating stopped early: {failure}{remedy}"))
+        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}{remedy}"))
     if result.total_unscored:
         scope = Scope({problem.id for problem in problems.problems}, result.setting("samples"))
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))

@@ -14,10 +14,17 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import cast
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import ChildHung, JudgedDifferently, ModelError, PhaseFailed, RunKilled, TrainingError
+from halo_forge.errors import (
+    HOW_TO_RESUME,
+    ChildHung,
+    JudgedDifferently,
+    ModelError,
+    PhaseFailed,
+    RunKilled,
+    TrainingError,
+)
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
 from halo_forge.models.gpu_advice import require_training_packages
@@ -32,6 +39,7 @@ from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
+from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
@@ -239,7 +247,7 @@ class PhaseRunner:
             overrides: the settings in which this phase differs from the plan's, such as `ONE_TRY`.
 
         Raises:
-            PhaseFailed: samples are missing, or lack verdicts that they may still get; `listener` was told why.
+            PhaseFailed: samples are missing, or lack verdicts that they may still get.
             Cancelled: the run was stopped.
         """
         if self._is_done(output):
@@ -312,10 +320,6 @@ class PhaseRunner:
             result = self._run(spec, rounds)
         except JudgedDifferently:  # the plan is unchanged, so a tool was updated; training has no --rejudge
             result = self._run(spec.model_copy(update={"rejudge": True}), rounds)
-        if result.total_missing:
-            if files_with_work(RunFiles.of(output)) == [output]:  # without a sample, the teacher may still change
-                files.remove(output)
-            raise PhaseFailed(f"{output} is not complete")
         record: JSONObject = {"samples": _count_samples(RunFiles.of(output).samples)}  # the result lacks later rounds
         if result.total_unscored and not for_training:
             record |= {"unscored": result.total_unscored, "problems": self._left_out(spec, result, is_repeated)}
@@ -342,12 +346,30 @@ class PhaseRunner:
         return left_out
 
     def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
+        """Run `spec` in a child process. Raises `PhaseFailed`, with the reason, if samples are missing."""
+        output, reason = Path(str(spec.output)), ""
+
+        def listener(event: Event) -> None:
+            nonlocal reason
+            if isinstance(event, Note) and not self.cancel.is_set():  # only the training knows whether it stops
+                event = replace(event, text=event.text.removesuffix(f"; {HOW_TO_RESUME}"))
+            if isinstance(event, Note) and event.text.startswith(STOPPED_EARLY_NOTE):
+                reason = f": {event.text.removeprefix(STOPPED_EARLY_NOTE)}"
+            else:
+                self.listener(event)
+
         try:
             if rounds is None:
-                return execute_in_child(spec, self.listener, self.cancel)
-            return cast(Result, call_in_child(_DRAW_IN_ROUNDS, (spec, rounds), self.listener, self.cancel))
+                result = execute_in_child(spec, listener, self.cancel)
+            else:
+                result = call_in_child(_DRAW_IN_ROUNDS, (spec, rounds), listener, self.cancel)
         except RunKilled as killed:
-            raise PhaseFailed(f"{spec.output} is not complete: {killed}") from killed
+            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+        if result.total_missing:
+            if files_with_work(RunFiles.of(output)) == [output]:  # without a sample, the teacher may still change
+                files.remove(output)
+            raise PhaseFailed(f"{output} is not complete{reason}")
+        return result
 
 
 def _is_fully_judged(count: ProblemCount, spec: RunSpec) -> bool:

@@ -50,10 +50,10 @@ from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import _compare, _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
-from halo_forge.types.events import Finished, ignore
+from halo_forge.types.events import Finished, Listener, Note, ignore
 from support.comparing import write_result
 from support.rafting import WRONG, candidate, problem
-from support.running import UNJUDGEABLE, Events, write_answers, write_lines, write_problems
+from support.running import RESUME, UNJUDGEABLE, Events, write_answers, write_lines, write_problems
 from support.running import problem as problem_row
 
 PLAN = Plan(
@@ -805,11 +805,27 @@ def test_a_teacher_with_tries_that_gave_no_sample_can_be_replaced(
     teacher = Teacher("scripted:m.jsonl", RunSettings(tries=2, workers=1, hardware_metrics=False))
     plan, place = replace(PLAN, train_prompts="p.jsonl", teacher=teacher), RunPaths(tmp_path)
     claim(place, plan)
-    with pytest.raises(PhaseFailed):
+    with pytest.raises(PhaseFailed, match=r"not complete: the script has no answer .* \(--fresh\)$"):
         runner(plan, tmp_path).sample_teacher(
             teacher, PromptStyle.CHAT, place.ids("train"), place.cycle(1).samples, None
         )
     check_resumable(place, replace(plan, teacher=Teacher("big")), knows_base=True)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_phase_advises_to_resume_only_if_the_run_was_stopped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stopped: bool
+) -> None:
+    def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
+        if is_stopped:
+            cancel.set()
+        listener(Note(f"what happened; {RESUME}"))
+        return Result(pass_at_k={1: 0.0}, missing=0, unscored=1)
+
+    monkeypatch.setattr(phases, "execute_in_child", execute)
+    run = replace(runner(PLAN, tmp_path), listener=(events := Events()))
+    run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json", for_training=True)
+    assert events.notes == [f"what happened; {RESUME}" if is_stopped else "what happened"]
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
