@@ -259,8 +259,8 @@ class PhaseRunner:
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if model == self.plan.base:  # a run that was started before keeps its name
             settings["model_name"] = started["model"]["name"] if started else self.base_name
-        elif started and not for_training and self.as_gguf is None and was_dropped_since(started, model):
-            settings["fresh"] = True
+        elif started and self.as_gguf is None and was_dropped_since(started, model):
+            settings["fresh"], started = True, {}
         if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:

@@ -306,8 +306,9 @@ def test_a_model_that_has_lost_the_copy_of_its_adapter_gets_another_before_its_t
     ("file", "sampled", "starts_over"),
     [("adapter_config.json", "merged", True), ("adapter_config.json", "now", False), ("config.json", "other", False)],
 )
-def test_an_incomplete_test_starts_over_only_if_its_merged_weights_were_dropped(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, sampled: str, starts_over: bool
+@pytest.mark.parametrize("for_training", [False, True])
+def test_an_incomplete_phase_starts_over_only_if_its_merged_weights_were_dropped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, sampled: str, starts_over: bool, for_training: bool
 ) -> None:
     specs, cycle = executed(monkeypatch, missing=0), RunPaths(tmp_path).cycle(1)
     monkeypatch.setattr(merged, "resolve", lambda _: SimpleNamespace(sha256=lambda: "now"))
@@ -315,7 +316,8 @@ def test_an_incomplete_test_starts_over_only_if_its_merged_weights_were_dropped(
     (cycle.final_model / file).write_text("{}")
     RunFiles.of(cycle.dev).run.write_text(json.dumps({"model": {"sha256": sampled}}))
     RunFiles.of(cycle.dev).samples.write_text("{}\n")
-    runner(PLAN, tmp_path).sample(cycle.final_model, "train", Path("ids"), Sampling(1, 0.8), 7, cycle.dev)
+    run = runner(PLAN, tmp_path)
+    run.sample(cycle.final_model, "train", Path("ids"), Sampling(1, 0.8), 7, cycle.dev, for_training=for_training)
     assert [spec.fresh for spec in specs] == [starts_over]
 
 
