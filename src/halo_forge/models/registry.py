@@ -224,6 +224,11 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
     return replace(source, engine=engine, otherwise=None, why="")
 
 
+def as_model_name(path: Path) -> str:
+    """The name by which `find_model` finds a file or directory. A `Path` drops the ``./`` that some of them need."""
+    return f"./{path}" if str(path) in MODELS or str(path).startswith("@") else str(path)
+
+
 def with_gguf_file(source: ModelSource, path: Path) -> ModelSource:
     """`source` with its downloaded GGUF file. The file's size may change the engine, unless the user chose that."""
     source = replace(source, path=path)

@@ -31,6 +31,7 @@ from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.registry import as_model_name
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
@@ -264,7 +265,7 @@ class PhaseRunner:
         if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:
-            settings["model"] = runnable_model
+            settings["model"] = as_model_name(runnable_model)
             self._execute(settings, sampling.samples, output, rounds, for_training=for_training)
 
     def _has_fallen_back(self) -> bool:

@@ -167,6 +167,15 @@ def test_a_student_that_calls_tools_is_tried_on_the_dev_problems_before_the_teac
     assert [spec.model for spec in specs] == ["base"]
 
 
+@pytest.mark.parametrize("name", ["./smollm2-135m", "./@runs/cycle_1/final_model"])
+def test_a_directory_is_not_taken_for_a_built_in_model_or_a_list_of_servers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    specs = executed(monkeypatch, missing=0)
+    runner(PLAN, tmp_path).sample(Path(name), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")
+    assert [spec.model for spec in specs] == [name]
+
+
 def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
     run = runner(replace(PLAN, settings=RunSettings(agent=True, max_steps=4)), tmp_path)

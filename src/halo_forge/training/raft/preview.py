@@ -20,7 +20,7 @@ from halo_forge.models import gguf
 from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import ENGINES, ModelSource, find_model, open_engine
+from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.episode_estimates import with_typical_usage
@@ -191,7 +191,7 @@ def _checked_student(plan: Plan, problems: Sequence[Problem], tokenizer: Callabl
         check_tool_calling(plan, tokenizer())
         return EnginePlan(plan.settings.engine)
 
-    engine, _ = _plan_engine(plan, find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
+    engine, _ = _plan_engine(plan, find_model(as_model_name(plan.base), plan.settings.engine), plan.settings, problems)
     style = tokenizer().style  # loading it refuses a model that does not chat, if an agent needs that
     if plan.stop_after_code and style is not PromptStyle.CHAT:
         raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
