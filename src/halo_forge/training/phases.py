@@ -11,7 +11,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -140,7 +140,8 @@ class Trainer:
                 record_style(work / name, self.load_tokenizer().style, lineage)
                 record_learned(work / name, [*inherited, *learned])
         for weights in work.glob("*/*.safetensors"):  # safetensors ignores the umask, and sets mode 0600
-            shutil.copymode(paths.log, weights)  # the log has the mode of an ordinary new file
+            with suppress(OSError):  # the file system has no permissions
+                shutil.copymode(paths.log, weights)  # the log has the mode of an ordinary new file
         for name in (ADAPTER, FINAL_MODEL, FIGURES):
             set_aside(paths.root / name)  # an earlier model that is not complete; it may have been edited
             (work / name).replace(paths.root / name)

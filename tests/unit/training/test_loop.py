@@ -839,6 +839,23 @@ def test_a_phase_advises_to_resume_only_if_the_run_was_stopped(
     assert events.notes == [f"what happened; {RESUME}" if is_stopped else "what happened"]
 
 
+def test_a_training_is_kept_on_a_file_system_without_permissions(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cycle = RunPaths(tmp_path).cycle(1)
+
+    def train(*_: object) -> None:
+        for folder in (cycle.adapter, cycle.final_model):
+            (cycle.work / folder.name).mkdir()
+            (cycle.work / folder.name / "model.safetensors").touch()
+        (cycle.work / cycle.figures.name).touch()
+
+    monkeypatch.setattr(Trainer, "_run", train)
+    monkeypatch.setattr(os, "chmod", Mock(side_effect=PermissionError))
+    Trainer(1, threading.Event(), ignore).train(PLAN.base, cycle, PLAN.training)
+    assert (cycle.final_model / "model.safetensors").exists()
+
+
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
     ours = cycles(replace(PLAN, settings=RunSettings(tries=2)), tmp_path)
     first = ours.paths.cycle(1)
