@@ -24,6 +24,7 @@ from halo_forge.store.ownership import Output, set_aside, set_aside_from
 from halo_forge.training import done_marker
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
+from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.outputs import phase_outputs, raft_outputs, training_outputs
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
@@ -78,6 +79,8 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
         files.atomic_write(paths.plan, [encode_document(requested)])
+    if plan.go_on:
+        _discard_orphaned_adapters(paths, plan.cycles)
     _set_aside_outdated_scores(paths, max(plan.cycles, stored["cycles"] if stored else 0))
 
     for part in SPLITS:  # after the plan, which identifies them as ours
@@ -150,6 +153,14 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
     identities = (read_identity(RunFiles.of(result)) for result in first_phases)
     is_earlier = any(identity is not None and identity.get("format") != FORMAT for identity in identities)
     return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
+
+
+def _discard_orphaned_adapters(paths: RunPaths, cycles: int) -> None:
+    """With ``--continue``, a cycle that kept only its adapter is trained again if the model below it is."""
+    for parent, cycle in pairwise(map(paths.cycle, range(1, cycles + 1))):
+        if is_complete(cycle.root) and not (is_complete(parent.root) or has_merged_weights(cycle)):
+            set_aside(cycle.root / done_marker.NAME)
+            cycle.selection.unlink(missing_ok=True)
 
 
 def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:

@@ -456,6 +456,17 @@ def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(
     assert [place.cycle(number).dev.exists() for number in (1, 2)] == [True, False]
 
 
+@pytest.mark.parametrize("go_on", [True, False])
+def test_an_adapter_on_a_deleted_model_is_trained_again(tmp_path: Path, go_on: bool) -> None:
+    place, plan = begun(tmp_path, done=3), replace(PLAN, go_on=go_on)
+    place.plan.write_text(json.dumps(plan.identity()))
+    place.cycle(3).final_model.mkdir()
+    (place.cycle(3).final_model / "config.json").write_text("{}")  # merged weights need no other model
+    (place.cycle(1).root / NAME).unlink()
+    claim(place, plan)
+    assert [(place.cycle(number).root / NAME).exists() for number in (2, 3)] == [not go_on, True]
+
+
 def test_the_teacher_is_fixed_by_a_sample_that_is_not_judged_yet(tmp_path: Path) -> None:
     place, taught = begun(tmp_path, done=0), replace(PLAN, teacher=Teacher("big"))
     check_resumable(place, taught, knows_base=True)
