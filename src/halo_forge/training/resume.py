@@ -174,7 +174,7 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
 
     suffixes = (folder.name.removeprefix("cycle_") for folder in paths.root.glob("cycle_*"))
     numbers = {*range(1, cycles + 1), *map(int, filter(str.isdecimal, suffixes))}  # --cycles may have been higher
-    for cycle in with_outdated_samples(map(paths.cycle, sorted(numbers))):
+    for cycle in with_outdated_samples(map(paths.cycle, sorted(numbers - {0}))):  # a cycle_0 would be the user's
         _set_aside_phase(cycle.samples)
         cycle.selection.unlink(missing_ok=True)
 

@@ -539,6 +539,15 @@ def test_a_cycle_that_was_given_up_loses_its_samples_with_their_model(tmp_path: 
     assert drawn.run.exists() == place.final.exists() != is_deleted
 
 
+def test_a_users_cycle_0_is_no_deleted_model(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=0)
+    place.cycle(0).root.mkdir()
+    started = RunFiles.of(place.cycle(1).samples).run
+    started.write_text("{}")
+    claim(place, PLAN)
+    assert started.exists()
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
