@@ -279,7 +279,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
 def _teacher_record(samples: Path, sampled: JSONObject) -> JSONObject:
     """The teacher's name, and the tokens, money, time and energy of all its rounds and tries."""
     result, usage = _read(samples), Usage()
-    if RunFiles.of(samples).samples.exists():  # a finished run does not ask the teacher again for deleted samples
+    if is_complete(samples, allow_unjudged=True):  # a finished run does not ask the teacher again for lost samples
         asked = (judged.sample for _, judged in all_tries(samples, result.max_tries))
         usage = total_usage(one for one in asked if one.error is None or one.n_tokens)  # an error has no count
     return {

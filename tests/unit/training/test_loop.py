@@ -330,8 +330,11 @@ def test_an_incomplete_phase_starts_over_only_if_its_merged_weights_were_dropped
     assert [spec.fresh for spec in specs] == [starts_over]
 
 
-def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path) -> None:
-    write_result(result := tmp_path / "samples.json", [(1, 1)])
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path, is_emptied: bool) -> None:
+    write_result(result := tmp_path / "samples.json", [(1, 1)], missing=0, unscored=0, samples={"total": 1})
+    if is_emptied:
+        RunFiles.of(result).samples.touch()
     record = _teacher_record(result, {"seconds": 2.0, "hardware": None})
     assert (record["prompt_tokens"], record["usd"], record["seconds"]) == (None, None, 2.0)
 
