@@ -331,14 +331,16 @@ def _test_metrics(paths: RunPaths) -> JSONObject:
 def record_groups(result: Path, concepts: dict[str, str]) -> None:
     """Record in a test's result which problems share a concept, so that every comparison counts them as one."""
     data = json.loads(result.read_bytes())
+    problems, concepts = data["problems"], without_home(concepts)  # as the result has the ids
     members: dict[str, list[str]] = {}
-    concepts = without_home(concepts)  # as the result has the ids
-    for name in data["problems"]:
+    for name in problems:
         members.setdefault(concepts[name], []).append(name)
-    groups = {name: min(names) for names in members.values() if len(names) > 1 for name in names}
-    if any(data["problems"][name].get("group") != group for name, group in groups.items()):
+    # Our groups are named after a member. Those of an earlier call are removed, because the concepts may have changed.
+    groups: dict[str, str | None] = {name: None for name, count in problems.items() if count.get("group") in problems}
+    groups |= {name: min(names) for names in members.values() if len(names) > 1 for name in names}
+    if any(problems[name].get("group") != group for name, group in groups.items()):
         for name, group in groups.items():
-            data["problems"][name]["group"] = group
+            problems[name]["group"] = group
         for tries, gain in feedback_gains(Result.model_validate(data), samples=()).items():  # only tokens need samples
             if gain is not None:
                 data["feedback_gain"][str(tries)]["interval"] = gain.interval

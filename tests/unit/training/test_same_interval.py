@@ -48,6 +48,17 @@ def test_the_gain_of_feedback_counts_a_concept_as_one_observation(tmp_path: Path
     assert json.loads(file.read_text())["feedback_gain"]["2"]["interval"] == pytest.approx(margin_interval([1.0] * 3))
 
 
+def test_problems_that_no_longer_share_a_concept_lose_their_group(tmp_path: Path) -> None:
+    file = write_result(tmp_path / "x.json", [(2, 0)] * 3, **{"problems.p2.group": "of the set"})
+    for concepts in ("aab", "abc"):
+        summary.record_groups(file, {f"p{n}": concept for n, concept in enumerate(concepts)})
+    assert [count.get("group") for count in json.loads(file.read_text())["problems"].values()] == [
+        None,
+        None,
+        "of the set",
+    ]
+
+
 def test_problems_of_one_group_count_as_one_in_a_rate_too(tmp_path: Path) -> None:
     counts = [(8, 2 + 2 * (n % 3)) for n in range(30)]
     groups = {f"problems.p{n}.group": f"module {n % 3}" for n in range(30)}
