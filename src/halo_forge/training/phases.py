@@ -300,7 +300,7 @@ class PhaseRunner:
         self.listener(event)
 
     def _is_done(self, output: Path) -> bool:
-        return is_complete(output) and not self._needs_rejudging(output)
+        return is_complete(output) and _has_current_ids(output) and not self._needs_rejudging(output)
 
     def _needs_rejudging(self, output: Path) -> bool:
         identity = read_identity(RunFiles.of(output))
@@ -391,6 +391,12 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
         return missing == 0 and is_judged and (allow_lost or _has_all_samples(RunFiles.of(result), data, record))
     except (OSError, ValueError, KeyError):
         return False
+
+
+def _has_current_ids(result: Path) -> bool:
+    """A result has ``~`` in place of the home directory in its ids, so it is written again if that is another one."""
+    ids = {judged.sample.problem_id for judged in intact_lines(RunFiles.of(result).samples, decode_judged)}
+    return set(json.loads(result.read_bytes()).get("problems", ())) <= set(map(without_home, ids))
 
 
 def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> bool:

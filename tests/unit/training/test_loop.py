@@ -879,6 +879,18 @@ def test_a_training_is_kept_on_a_file_system_without_permissions(
     assert (cycle.final_model / "model.safetensors").exists()
 
 
+@pytest.mark.parametrize(("home", "runs"), [("/home/ada", 0), ("/home/bob", 1)])
+def test_a_result_whose_ids_have_another_home_is_written_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, home: str, runs: int
+) -> None:
+    monkeypatch.setenv("HOME", home)
+    specs, files, one = executed(monkeypatch, missing=0), RunFiles.of(tmp_path / "x.json"), candidate("/home/ada/a", 0)
+    files.result.write_text(json.dumps({"missing": 0, "unscored": 0, "problems": {"~/a": {}}}))
+    files.samples.write_bytes(encode_judged(JudgedSample(one.sample, one.verdict, Times())))
+    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, files.result)
+    assert len(specs) == runs
+
+
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:
     ours = cycles(replace(PLAN, settings=RunSettings(tries=2)), tmp_path)
     first = ours.paths.cycle(1)
