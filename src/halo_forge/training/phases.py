@@ -316,7 +316,7 @@ class PhaseRunner:
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
         spec_class = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
-        is_repeated = is_complete(output, allow_unjudged=True)
+        is_repeated = not rejudge and is_complete(output, allow_unjudged=True)
 
         try:
             result = self._run(spec, rounds)
@@ -387,7 +387,7 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
         record = next(intact_lines(phase_record(result), decode_line), {})  # earlier releases wrote none
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
-        is_judged = "outdated" not in record and (allow_unjudged or unscored <= record.get("unscored", 0))
+        is_judged = allow_unjudged or ("outdated" not in record and unscored <= record.get("unscored", 0))
         return missing == 0 and is_judged and (allow_lost or _has_all_samples(RunFiles.of(result), data, record))
     except (OSError, ValueError, KeyError):
         return False

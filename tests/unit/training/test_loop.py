@@ -349,7 +349,8 @@ def test_a_phase_that_refuses_to_be_judged_again_keeps_its_result(
     with pytest.raises(StoreError):
         run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, result)
     assert result.exists()
-    assert not is_complete(result, allow_unjudged=True)
+    assert not is_complete(result)
+    assert is_complete(result, allow_unjudged=True)  # so a judge error that recurs still counts as lasting
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
