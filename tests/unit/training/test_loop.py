@@ -22,6 +22,7 @@ from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.identity import FORMAT
+from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_judged
@@ -830,21 +831,21 @@ def test_an_unfinished_phase_is_judged_again_after_a_tool_was_updated(tmp_path: 
     assert strict_counts(output) == {"a": (8, 0)}
 
 
-@pytest.mark.slow
-def test_a_teacher_with_tries_that_gave_no_sample_can_be_replaced(
+def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.chdir(tmp_path)
-    write_problems("a")
-    write_answers(other=["echo no"])
-    teacher = Teacher("scripted:m.jsonl", RunSettings(tries=2, workers=1, hardware_metrics=False))
-    plan, place = replace(PLAN, train_prompts="p.jsonl", teacher=teacher), RunPaths(tmp_path)
-    claim(place, plan)
-    with pytest.raises(PhaseFailed, match=r"not complete: the script has no answer .* \(--fresh\)$"):
-        runner(plan, tmp_path).sample_teacher(
-            teacher, PromptStyle.CHAT, place.ids("train"), place.cycle(1).samples, None
-        )
-    check_resumable(place, replace(plan, teacher=Teacher("big")), knows_base=True)
+    place, teacher = begun(tmp_path, done=0), Teacher("wrong", RunSettings(tries=2))
+    output = place.cycle(1).samples
+
+    def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
+        output.write_text('{"missing": 1}')
+        listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)"))
+        return Result(pass_at_k={1: 0.0}, missing=1)
+
+    monkeypatch.setattr(phases, "execute_in_child", execute)
+    with pytest.raises(PhaseFailed, match=r"not complete: start over \(--fresh\)$"):
+        runner(PLAN, tmp_path).sample_teacher(teacher, PromptStyle.CHAT, Path("ids"), output, None)
+    check_resumable(place, replace(PLAN, teacher=Teacher("big")), knows_base=True)
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])
