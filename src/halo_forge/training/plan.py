@@ -192,6 +192,9 @@ class RunPaths:
     def cycle(self, number: int) -> CyclePaths:
         return CyclePaths(self.root / f"cycle_{number}")
 
+    def cycles(self, count: int) -> list[CyclePaths]:
+        return [self.cycle(number) for number in range(1, count + 1)]
+
     def tests(self) -> list[RunPaths]:
         """The folders of the main test and of the further ones, whose results have the same names."""
         others = (file.parent for file in self.also.glob("*/baseline.run.json"))  # a backup has no baseline

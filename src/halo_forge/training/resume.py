@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -21,7 +21,7 @@ from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside, set_aside_from
-from halo_forge.training import done_marker
+from halo_forge.training.done_marker import NAME as DONE_MARKER
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
 from halo_forge.training.merged import has_merged_weights
@@ -31,7 +31,7 @@ from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
-_CHANGEABLE_FIELDS = ("training", "rules", "processes", "control", "cycles")  # until the final model is tested
+_CHANGEABLE_FIELDS = frozenset({"training", "rules", "processes", "control", "cycles"})  # until the final test
 _IGNORED_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics")  # no effect on the outcome
 
 
@@ -108,18 +108,17 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
     if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
         old["base"] = new["base"]
-    is_corrected = _has_corrected_problems(paths, stored, requested)
-    if is_corrected:
-        old |= {name: new[name] for name in (*SPLITS, "hashes")}
 
     changeable = _changeable_fields(paths)
-    completed_cycles = sum(is_complete(paths.cycle(number).root) for number in range(1, old["cycles"] + 1))
-    if new["cycles"] < completed_cycles:
-        changeable = tuple(name for name in changeable if name != "cycles")
+    if _has_corrected_problems(paths, stored, requested):
+        changeable |= {*SPLITS, "hashes"}
+    if new["cycles"] < sum(is_complete(cycle.root) for cycle in paths.cycles(old["cycles"])):
+        changeable -= {"cycles"}
+
     if refused := differences(_without(old, changeable), _without(new, changeable)):
         advice = "choose another --output, or keep it aside with --fresh"
         raise StoreError(f"{paths.root} holds a run with other settings ({join_differences(refused, 6)}); {advice}")
-    return bool(differences(old, new)) or is_corrected
+    return bool(differences(old, new))
 
 
 def _has_moved(stored: JSONObject, base: Path) -> bool:
@@ -130,16 +129,16 @@ def _has_moved(stored: JSONObject, base: Path) -> bool:
     return not has_whole_weights(earlier) or Checkpoint(earlier).sha256() == Checkpoint(base).sha256()
 
 
-def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
+def _changeable_fields(paths: RunPaths) -> frozenset[str]:
     """The fields of the plan that may change now. Each cycle records its own settings.
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
     if any(test.final.exists() for test in paths.tests()):
-        return ("control",)
-    if any(files_with_work(RunFiles.of(paths.cycle(number).samples)) for number in (1, 2)):  # cycle 1 may be deleted
+        return frozenset({"control"})
+    if any(files_with_work(RunFiles.of(cycle.samples)) for cycle in paths.cycles(2)):  # cycle 1 may be deleted
         return _CHANGEABLE_FIELDS
-    return (*_CHANGEABLE_FIELDS, "teacher")  # so that a wrong address can be corrected
+    return _CHANGEABLE_FIELDS | {"teacher"}  # so that a wrong address can be corrected
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -157,15 +156,15 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
 
 def _discard_orphaned_adapters(paths: RunPaths, cycles: int) -> None:
     """With ``--continue``, a cycle that kept only its adapter is trained again if the model below it is."""
-    for parent, cycle in pairwise(map(paths.cycle, range(1, cycles + 1))):
+    for parent, cycle in pairwise(paths.cycles(cycles)):
         if is_complete(cycle.root) and not (is_complete(parent.root) or has_merged_weights(cycle)):
-            set_aside(cycle.root / done_marker.NAME)
+            set_aside(cycle.root / DONE_MARKER)
             cycle.selection.unlink(missing_ok=True)
 
 
 def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     """Set aside the scores that depend on a model which is still to be trained, such as one that was deleted."""
-    untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
+    untrained = [cycle for cycle in paths.cycles(cycles) if not is_complete(cycle.root)]
     for cycle in untrained:
         _set_aside_phase(cycle.dev)
         if any(output.path == cycle.gguf for output in training_outputs(cycle, exports=False)):  # our export of it
@@ -199,7 +198,7 @@ def with_outdated_samples(cycles: Iterable[CyclePaths]) -> list[CyclePaths]:
 
 def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> None:
     """Make the run repeat the unfinished steps that depend on what has changed."""
-    for training in (*map(paths.cycle, range(1, stored["cycles"] + 1)), paths.sham):
+    for training in (*paths.cycles(stored["cycles"]), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
     if _has_corrected_problems(paths, stored, requested):
@@ -241,7 +240,7 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}
 
 
-def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
+def _without(identity: JSONObject, names: Container[str]) -> JSONObject:
     return {name: value for name, value in identity.items() if name not in names}
 
 
@@ -254,7 +253,7 @@ def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
         own = {output.path for output in raft_outputs(paths, exports=False)}
-        written = (path for path in paths.root.rglob("*.json*") if path in own or path.name == done_marker.NAME)
+        written = (path for path in paths.root.rglob("*.json*") if path in own or path.name == DONE_MARKER)
         sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in written)
         _write_sessions(paths, sessions)
     return sessions

@@ -251,7 +251,7 @@ def _as_json(estimate: Estimate) -> JSONObject:
 
 def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
     greedy = greedy_test(plan, paths)
-    cycles = [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)]
+    cycles = [_cycle_record(cycle) for cycle in paths.cycles(plan.cycles)]
     if plan.teacher is not None:
         for caveat in cycles[0]["drawn"].get("caveats", ()):
             caveat["advice"] = for_teacher(caveat["advice"])
