@@ -39,7 +39,7 @@ from halo_forge.training.episodes import ended_by_itself
 from halo_forge.training.further_tests import FurtherTest, greedy_test, other_tests, why_not_greedy
 from halo_forge.training.job import TrainFigures, loss_start_and_end, read_figures
 from halo_forge.training.phases import is_complete, k_values
-from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
+from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.resume import session_seconds
 from halo_forge.training.teacher import for_teacher
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
@@ -262,7 +262,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "chosen_cycle": chosen,
         "final_model": str(paths.cycle(chosen).final_model),
         "resumed": resumed,
-        "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
+        "problems": {part: len(getattr(plan, part)) for part in SPLITS},
         "cycles": cycles,
         "sham": _cycle_record(paths.sham) if is_complete(paths.sham_result) and paths.sham.record.exists() else None,
         "base_dev": sampling_figures(paths.base_dev) if paths.base_dev.exists() else None,
@@ -354,9 +354,9 @@ def _compare(a: Path, b: Path) -> _Comparison:
     max_k = min(n for counts in passed for n, _ in counts.values())
     differences = {"pass_at_1": _difference(results, passed), f"pass_at_{max_k}": _difference(results, passed, max_k)}
     if (tries := results[0].max_tries) > 1:
-        after_tries_a, after_tries_b = (counts_after(result.problems or {}, tries) for result in results)
-        if after_tries_a and after_tries_b:
-            differences[f"pass_after_{tries}_tries"] = _difference(results, [after_tries_a, after_tries_b])
+        after_tries = [counts_after(result.problems or {}, tries) or {} for result in results]
+        if all(after_tries):
+            differences[f"pass_after_{tries}_tries"] = _difference(results, after_tries)
     differences["strict_pass_at_1"] = _difference(results, [strict_counts(a), strict_counts(b)])
     differences["compile_rate"] = _difference(results, compiled)
     if results[0].agent is not None:
