@@ -199,7 +199,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     def phase_settings(self) -> RunSettings:
         """The settings that all sampling phases (baseline, cycles, dev and final test) have in common."""
-        names = RunSettings.model_fields.keys() - set(_NOT_PASSED_TO_PHASES)
+        names = RunSettings.model_fields.keys() - _NOT_PASSED_TO_PHASES
         if self.is_agent and "max_tokens" not in self.model_fields_set:
             names.remove("max_tokens")  # an agent has its own default
         shared = {name: value for name, value in self if name in names}
@@ -214,8 +214,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     def as_agent(self) -> Self:
         self._refuse_single_answer_settings("leave it out, or add --no-agent")
         given_fields = {name: getattr(self, name) for name in self.model_fields_set}
-        given_fields["agent"] = True
-        return type(self)(**given_fields)
+        return type(self)(**given_fields | {"agent": True})
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""
