@@ -69,11 +69,8 @@ def check_installed() -> None:
     require_training_packages(PACKAGES, "training needs")
 
 
-def _measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[None]:
-    """Measure hardware use until the context ends, and write the measurements to `path`, replacing earlier ones."""
-    path.unlink(missing_ok=True)
-    if not enabled:
-        return nullcontext()
+def _measure_training(path: Path) -> AbstractContextManager[None]:
+    """Measure hardware use until the context ends, and write the measurements to `path`."""
 
     def save(session: Session) -> None:
         files.atomic_write(path, [encode_document(encode_session(session))])
@@ -128,10 +125,10 @@ class Trainer:
         work.mkdir(parents=True, exist_ok=True)
         job = Job(base, paths.examples, work, settings, self.processes, trial)
         resumed = Checkpoints(job).latest() if (work / CHECKPOINTS).exists() else None
-        with paths.log.open("w+b") as log, _measure_training(paths.energy, enabled=self.hardware_metrics and not trial):
-            self._run(job, log.fileno(), paths.log)
-        if resumed is not None:
-            paths.energy.unlink(missing_ok=True)  # it covers only the steps after the checkpoint
+        paths.energy.unlink(missing_ok=True)
+        is_measured = self.hardware_metrics and not trial and resumed is None  # the earlier steps would be missing
+        with _measure_training(paths.energy) if is_measured else nullcontext():
+            self._run(job, paths.log)
 
         if not trial and self.load_tokenizer is not None:
             lineage = [*self._lineage_of(previous_model or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
@@ -156,7 +153,7 @@ class Trainer:
         gguf_hashes = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
         return [stage_id(digest) for digest in (*gguf_hashes, weights.sha256())]
 
-    def _run(self, job: Job, log: int, log_path: Path) -> None:
+    def _run(self, job: Job, log_path: Path) -> None:
         file = job.place / "job.json"
         job.write(file)
         command = ["halo_forge.training.trainer", str(file)]
@@ -184,8 +181,8 @@ class Trainer:
                     errors.append(f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         try:
-            with waiting(self.listener, stages[0]):
-                status = child.listen(command, self.cancel, on_line, log)
+            with log_path.open("w+b") as log, waiting(self.listener, stages[0]):
+                status = child.listen(command, self.cancel, on_line, log.fileno())
         except ChildHung as hung:
             raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
         if errors or status:
