@@ -393,7 +393,7 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
 def _has_current_ids(result: Path) -> bool:
     """A result has ``~`` in place of the home directory in its ids, so it is written again if that is another one."""
     ids = {judged.sample.problem_id for judged in intact_lines(RunFiles.of(result).samples, decode_judged)}
-    return set(json.loads(result.read_bytes()).get("problems", ())) <= set(map(without_home, ids))
+    return set(json.loads(result.read_bytes()).get("problems") or ()) <= set(map(without_home, ids))
 
 
 def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> bool:
