@@ -11,19 +11,27 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import cast
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import ChildHung, JudgedDifferently, ModelError, PhaseFailed, RunKilled, TrainingError
+from halo_forge.errors import (
+    HOW_TO_RESUME,
+    ChildHung,
+    JudgedDifferently,
+    ModelError,
+    PhaseFailed,
+    RunKilled,
+    TrainingError,
+)
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.registry import as_model_name
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
@@ -32,10 +40,11 @@ from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
+from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import files_with_work, read_identity
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
@@ -60,11 +69,8 @@ def check_installed() -> None:
     require_training_packages(PACKAGES, "training needs")
 
 
-def _measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[None]:
-    """Measure hardware use until the context ends, and write the measurements to `path`, replacing earlier ones."""
-    path.unlink(missing_ok=True)
-    if not enabled:
-        return nullcontext()
+def _measure_training(path: Path) -> AbstractContextManager[None]:
+    """Measure hardware use until the context ends, and write the measurements to `path`."""
 
     def save(session: Session) -> None:
         files.atomic_write(path, [encode_document(encode_session(session))])
@@ -119,10 +125,10 @@ class Trainer:
         work.mkdir(parents=True, exist_ok=True)
         job = Job(base, paths.examples, work, settings, self.processes, trial)
         resumed = Checkpoints(job).latest() if (work / CHECKPOINTS).exists() else None
-        with paths.log.open("w+b") as log, _measure_training(paths.energy, enabled=self.hardware_metrics and not trial):
-            self._run(job, log.fileno(), paths.log)
-        if resumed is not None:
-            paths.energy.unlink(missing_ok=True)  # it covers only the steps after the checkpoint
+        paths.energy.unlink(missing_ok=True)
+        is_measured = self.hardware_metrics and not trial and resumed is None  # the earlier steps would be missing
+        with _measure_training(paths.energy) if is_measured else nullcontext():
+            self._run(job, paths.log)
 
         if not trial and self.load_tokenizer is not None:
             lineage = [*self._lineage_of(previous_model or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
@@ -131,7 +137,8 @@ class Trainer:
                 record_style(work / name, self.load_tokenizer().style, lineage)
                 record_learned(work / name, [*inherited, *learned])
         for weights in work.glob("*/*.safetensors"):  # safetensors ignores the umask, and sets mode 0600
-            shutil.copymode(paths.log, weights)  # the log has the mode of an ordinary new file
+            with suppress(OSError):  # the file system has no permissions
+                shutil.copymode(paths.log, weights)  # the log has the mode of an ordinary new file
         for name in (ADAPTER, FINAL_MODEL, FIGURES):
             set_aside(paths.root / name)  # an earlier model that is not complete; it may have been edited
             (work / name).replace(paths.root / name)
@@ -146,7 +153,7 @@ class Trainer:
         gguf_hashes = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
         return [stage_id(digest) for digest in (*gguf_hashes, weights.sha256())]
 
-    def _run(self, job: Job, log: int, log_path: Path) -> None:
+    def _run(self, job: Job, log_path: Path) -> None:
         file = job.place / "job.json"
         job.write(file)
         command = ["halo_forge.training.trainer", str(file)]
@@ -174,8 +181,8 @@ class Trainer:
                     errors.append(f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         try:
-            with waiting(self.listener, stages[0]):
-                status = child.listen(command, self.cancel, on_line, log)
+            with log_path.open("w+b") as log, waiting(self.listener, stages[0]):
+                status = child.listen(command, self.cancel, on_line, log.fileno())
         except ChildHung as hung:
             raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
         if errors or status:
@@ -239,7 +246,7 @@ class PhaseRunner:
             overrides: the settings in which this phase differs from the plan's, such as `ONE_TRY`.
 
         Raises:
-            PhaseFailed: samples are missing, or lack verdicts that they may still get; `listener` was told why.
+            PhaseFailed: samples are missing, or lack verdicts that they may still get.
             Cancelled: the run was stopped.
         """
         if self._is_done(output):
@@ -251,12 +258,12 @@ class PhaseRunner:
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if model == self.plan.base:  # a run that was started before keeps its name
             settings["model_name"] = started["model"]["name"] if started else self.base_name
-        elif started and not for_training and self.as_gguf is None and was_dropped_since(started, model):
-            settings["fresh"] = True
+        elif started and self.as_gguf is None and was_dropped_since(started, model):
+            settings["fresh"], started = True, {}
         if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:
-            settings["model"] = runnable_model
+            settings["model"] = as_model_name(runnable_model)
             self._execute(settings, sampling.samples, output, rounds, for_training=for_training)
 
     def _has_fallen_back(self) -> bool:
@@ -290,7 +297,7 @@ class PhaseRunner:
         self.listener(event)
 
     def _is_done(self, output: Path) -> bool:
-        return is_complete(output) and not self._needs_rejudging(output)
+        return is_complete(output) and _has_current_ids(output) and not self._needs_rejudging(output)
 
     def _needs_rejudging(self, output: Path) -> bool:
         identity = read_identity(RunFiles.of(output))
@@ -301,19 +308,17 @@ class PhaseRunner:
     ) -> None:
         if rounds is not None:  # the result covers only the samples that every problem gets
             samples = min(rounds.first().values())
-        if rejudge := self._needs_rejudging(output):
-            output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
+        if rejudge := self._needs_rejudging(output):  # otherwise the phase would look complete if it is interrupted
+            files.atomic_write(phase_record(output), [encode_line({"samples": 0, "outdated": True})])
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
         spec_class = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
-        is_repeated = is_complete(output, allow_unjudged=True)
+        is_repeated = not rejudge and is_complete(output, allow_unjudged=True)
 
         try:
             result = self._run(spec, rounds)
         except JudgedDifferently:  # the plan is unchanged, so a tool was updated; training has no --rejudge
             result = self._run(spec.model_copy(update={"rejudge": True}), rounds)
-        if result.total_missing:
-            raise PhaseFailed(f"{output} is not complete")
         record: JSONObject = {"samples": _count_samples(RunFiles.of(output).samples)}  # the result lacks later rounds
         if result.total_unscored and not for_training:
             record |= {"unscored": result.total_unscored, "problems": self._left_out(spec, result, is_repeated)}
@@ -340,12 +345,30 @@ class PhaseRunner:
         return left_out
 
     def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
+        """Run `spec` in a child process. Raises `PhaseFailed`, with the reason, if samples are missing."""
+        output, reason = Path(str(spec.output)), ""
+
+        def listener(event: Event) -> None:
+            nonlocal reason
+            if isinstance(event, Note) and not self.cancel.is_set():  # only the training knows whether it stops
+                event = replace(event, text=event.text.removesuffix(f"; {HOW_TO_RESUME}"))
+            if isinstance(event, Note) and event.text.startswith(STOPPED_EARLY_NOTE):
+                reason = f": {event.text.removeprefix(STOPPED_EARLY_NOTE)}"
+            else:
+                self.listener(event)
+
         try:
             if rounds is None:
-                return execute_in_child(spec, self.listener, self.cancel)
-            return cast(Result, call_in_child(_DRAW_IN_ROUNDS, (spec, rounds), self.listener, self.cancel))
+                result = execute_in_child(spec, listener, self.cancel)
+            else:
+                result = call_in_child(_DRAW_IN_ROUNDS, (spec, rounds), listener, self.cancel)
         except RunKilled as killed:
-            raise PhaseFailed(f"{spec.output} is not complete: {killed}") from killed
+            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+        if result.total_missing:
+            if files_with_work(RunFiles.of(output)) == [output]:  # without a sample, the teacher may still change
+                files.remove(output)
+            raise PhaseFailed(f"{output} is not complete{reason}")
+        return result
 
 
 def _is_fully_judged(count: ProblemCount, spec: RunSpec) -> bool:
@@ -361,10 +384,16 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
         record = next(intact_lines(phase_record(result), decode_line), {})  # earlier releases wrote none
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
-        is_judged = allow_unjudged or unscored <= record.get("unscored", 0)
+        is_judged = allow_unjudged or ("outdated" not in record and unscored <= record.get("unscored", 0))
         return missing == 0 and is_judged and (allow_lost or _has_all_samples(RunFiles.of(result), data, record))
     except (OSError, ValueError, KeyError):
         return False
+
+
+def _has_current_ids(result: Path) -> bool:
+    """A result has ``~`` in place of the home directory in its ids, so it is written again if that is another one."""
+    ids = {judged.sample.problem_id for judged in intact_lines(RunFiles.of(result).samples, decode_judged)}
+    return set(json.loads(result.read_bytes()).get("problems") or ()) <= set(map(without_home, ids))
 
 
 def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> bool:

@@ -8,28 +8,30 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
 from halo_forge.errors import StoreError
-from halo_forge.models.directories import model_directory
+from halo_forge.models.directories import Checkpoint, has_whole_weights, model_directory
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside, set_aside_from
+from halo_forge.training.done_marker import NAME as DONE_MARKER
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
-from halo_forge.training.outputs import phase_outputs, training_outputs
+from halo_forge.training.merged import has_merged_weights
+from halo_forge.training.outputs import phase_outputs, raft_outputs, training_outputs
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
-_CHANGEABLE_FIELDS = ("training", "rules", "processes", "control", "cycles")  # until the final model is tested
+_CHANGEABLE_FIELDS = frozenset({"training", "rules", "processes", "control", "cycles"})  # until the final test
 _IGNORED_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics")  # no effect on the outcome
 
 
@@ -77,6 +79,8 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
         files.atomic_write(paths.plan, [encode_document(requested)])
+    if plan.go_on:
+        _discard_orphaned_adapters(paths, plan.cycles)
     _set_aside_outdated_scores(paths, max(plan.cycles, stored["cycles"] if stored else 0))
 
     for part in SPLITS:  # after the plan, which identifies them as ours
@@ -102,33 +106,39 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
-    directory = model_directory(Path(stored["model"]))  # if that path is relative, the project may have moved
-    if directory is not None and os.path.realpath(directory) == new["base"]:
+    if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
         old["base"] = new["base"]
-    is_corrected = _has_corrected_problems(paths, stored, requested)
-    if is_corrected:
-        old |= {name: new[name] for name in (*SPLITS, "hashes")}
 
     changeable = _changeable_fields(paths)
-    completed_cycles = sum(is_complete(paths.cycle(number).root) for number in range(1, old["cycles"] + 1))
-    if new["cycles"] < completed_cycles:
-        changeable = tuple(name for name in changeable if name != "cycles")
+    if _has_corrected_problems(paths, stored, requested):
+        changeable |= {*SPLITS, "hashes"}
+    if new["cycles"] < sum(is_complete(cycle.root) for cycle in paths.cycles(old["cycles"])):
+        changeable -= {"cycles"}
+
     if refused := differences(_without(old, changeable), _without(new, changeable)):
         advice = "choose another --output, or keep it aside with --fresh"
         raise StoreError(f"{paths.root} holds a run with other settings ({join_differences(refused, 6)}); {advice}")
-    return bool(differences(old, new)) or is_corrected
+    return bool(differences(old, new))
 
 
-def _changeable_fields(paths: RunPaths) -> tuple[str, ...]:
+def _has_moved(stored: JSONObject, base: Path) -> bool:
+    """Whether the stored run's model, typed as a relative path, was moved or copied to `base` with its project."""
+    directory, earlier = model_directory(Path(stored["model"])), Path(stored["base"])
+    if directory is None or directory.resolve() != base:
+        return False
+    return not has_whole_weights(earlier) or Checkpoint(earlier).sha256() == Checkpoint(base).sha256()
+
+
+def _changeable_fields(paths: RunPaths) -> frozenset[str]:
     """The fields of the plan that may change now. Each cycle records its own settings.
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
     if any(test.final.exists() for test in paths.tests()):
-        return ("control",)
-    if any(files_with_work(RunFiles.of(paths.cycle(number).samples)) for number in (1, 2)):  # cycle 1 may be deleted
+        return frozenset({"control"})
+    if any(files_with_work(RunFiles.of(cycle.samples)) for cycle in paths.cycles(2)):  # cycle 1 may be deleted
         return _CHANGEABLE_FIELDS
-    return (*_CHANGEABLE_FIELDS, "teacher")  # so that a wrong address can be corrected
+    return _CHANGEABLE_FIELDS | {"teacher"}  # so that a wrong address can be corrected
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -138,14 +148,23 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
     if "common" in stored:  # those versions also spelled some ids differently
         return all(len(stored[part]) == len(requested[part]) for part in SPLITS)
 
-    first_phases = (read_identity(RunFiles.of(path)) for path in (paths.baseline, paths.cycle(1).samples))
-    is_earlier = any(identity is not None and identity.get("format") != FORMAT for identity in first_phases)
+    first_phases = (paths.baseline, paths.cycle(1).samples, paths.cycle(1).dev)  # each may have refused an edited file
+    identities = (read_identity(RunFiles.of(result)) for result in first_phases)
+    is_earlier = any(identity is not None and identity.get("format") != FORMAT for identity in identities)
     return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
+
+
+def _discard_orphaned_adapters(paths: RunPaths, cycles: int) -> None:
+    """With ``--continue``, a cycle that kept only its adapter is trained again if the model below it is."""
+    for parent, cycle in pairwise(paths.cycles(cycles)):
+        if is_complete(cycle.root) and not (is_complete(parent.root) or has_merged_weights(cycle)):
+            set_aside(cycle.root / DONE_MARKER)
+            cycle.selection.unlink(missing_ok=True)
 
 
 def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
     """Set aside the scores that depend on a model which is still to be trained, such as one that was deleted."""
-    untrained = [cycle for cycle in map(paths.cycle, range(1, cycles + 1)) if not is_complete(cycle.root)]
+    untrained = [cycle for cycle in paths.cycles(cycles) if not is_complete(cycle.root)]
     for cycle in untrained:
         _set_aside_phase(cycle.dev)
         if any(output.path == cycle.gguf for output in training_outputs(cycle, exports=False)):  # our export of it
@@ -154,7 +173,7 @@ def _set_aside_outdated_scores(paths: RunPaths, cycles: int) -> None:
 
     suffixes = (folder.name.removeprefix("cycle_") for folder in paths.root.glob("cycle_*"))
     numbers = {*range(1, cycles + 1), *map(int, filter(str.isdecimal, suffixes))}  # --cycles may have been higher
-    for cycle in with_outdated_samples(map(paths.cycle, sorted(numbers))):
+    for cycle in with_outdated_samples(map(paths.cycle, sorted(numbers - {0}))):  # a cycle_0 would be the user's
         _set_aside_phase(cycle.samples)
         cycle.selection.unlink(missing_ok=True)
 
@@ -179,7 +198,7 @@ def with_outdated_samples(cycles: Iterable[CyclePaths]) -> list[CyclePaths]:
 
 def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> None:
     """Make the run repeat the unfinished steps that depend on what has changed."""
-    for training in (*map(paths.cycle, range(1, stored["cycles"] + 1)), paths.sham):
+    for training in (*paths.cycles(stored["cycles"]), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
     if _has_corrected_problems(paths, stored, requested):
@@ -221,19 +240,21 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}
 
 
-def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
+def _without(identity: JSONObject, names: Container[str]) -> JSONObject:
     return {name: value for name, value in identity.items() if name not in names}
 
 
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:
     """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
-    The end time is that of the newest JSON file, such as a sample or checkpoint, so call this before any write. Other
-    files don't count, because the user may send the command's output to this directory.
+    The end time is that of the run's newest JSON file, such as a sample or checkpoint, so call this before any write.
+    Other files don't count, because the user may send the command's output to this directory.
     """
     sessions = _read_sessions(paths)
     if sessions and "ended_at" not in sessions[-1]:
-        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in paths.root.rglob("*.json*"))
+        own = {output.path for output in raft_outputs(paths, exports=False)}
+        written = (path for path in paths.root.rglob("*.json*") if path in own or path.name == DONE_MARKER)
+        sessions[-1]["ended_at"] = max(path.lstat().st_mtime for path in written)
         _write_sessions(paths, sessions)
     return sessions
 

@@ -39,7 +39,7 @@ from halo_forge.training.episodes import ended_by_itself
 from halo_forge.training.further_tests import FurtherTest, greedy_test, other_tests, why_not_greedy
 from halo_forge.training.job import TrainFigures, loss_start_and_end, read_figures
 from halo_forge.training.phases import is_complete, k_values
-from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling
+from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.resume import session_seconds
 from halo_forge.training.teacher import for_teacher
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
@@ -251,7 +251,7 @@ def _as_json(estimate: Estimate) -> JSONObject:
 
 def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
     greedy = greedy_test(plan, paths)
-    cycles = [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)]
+    cycles = [_cycle_record(cycle) for cycle in paths.cycles(plan.cycles)]
     if plan.teacher is not None:
         for caveat in cycles[0]["drawn"].get("caveats", ()):
             caveat["advice"] = for_teacher(caveat["advice"])
@@ -262,7 +262,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "chosen_cycle": chosen,
         "final_model": str(paths.cycle(chosen).final_model),
         "resumed": resumed,
-        "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
+        "problems": {part: len(getattr(plan, part)) for part in SPLITS},
         "cycles": cycles,
         "sham": _cycle_record(paths.sham) if is_complete(paths.sham_result) and paths.sham.record.exists() else None,
         "base_dev": sampling_figures(paths.base_dev) if paths.base_dev.exists() else None,
@@ -279,7 +279,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
 def _teacher_record(samples: Path, sampled: JSONObject) -> JSONObject:
     """The teacher's name, and the tokens, money, time and energy of all its rounds and tries."""
     result, usage = _read(samples), Usage()
-    if RunFiles.of(samples).samples.exists():  # a finished run does not ask the teacher again for deleted samples
+    if is_complete(samples, allow_unjudged=True):  # a finished run does not ask the teacher again for lost samples
         asked = (judged.sample for _, judged in all_tries(samples, result.max_tries))
         usage = total_usage(one for one in asked if one.error is None or one.n_tokens)  # an error has no count
     return {
@@ -293,7 +293,7 @@ def _teacher_record(samples: Path, sampled: JSONObject) -> JSONObject:
 
 
 def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
-    """The contents of a cycle's `cycle.json`, with the scores of its model on the dev problems."""
+    """A cycle's `cycle.json`, whose verdicts are those it was trained with, and its model's current dev scores."""
     record: JSONObject = json.loads(cycle_paths.record.read_bytes())
     record["dev"] = sampling_figures(cycle_paths.dev) if cycle_paths.dev.exists() else None
     return record
@@ -331,14 +331,16 @@ def _test_metrics(paths: RunPaths) -> JSONObject:
 def record_groups(result: Path, concepts: dict[str, str]) -> None:
     """Record in a test's result which problems share a concept, so that every comparison counts them as one."""
     data = json.loads(result.read_bytes())
+    problems, concepts = data["problems"], without_home(concepts)  # as the result has the ids
     members: dict[str, list[str]] = {}
-    concepts = without_home(concepts)  # as the result has the ids
-    for name in data["problems"]:
+    for name in problems:
         members.setdefault(concepts[name], []).append(name)
-    groups = {name: min(names) for names in members.values() if len(names) > 1 for name in names}
-    if any(data["problems"][name].get("group") != group for name, group in groups.items()):
+    # Our groups are named after a member. Those of an earlier call are removed, because the concepts may have changed.
+    groups: dict[str, str | None] = {name: None for name, count in problems.items() if count.get("group") in problems}
+    groups |= {name: min(names) for names in members.values() if len(names) > 1 for name in names}
+    if any(problems[name].get("group") != group for name, group in groups.items()):
         for name, group in groups.items():
-            data["problems"][name]["group"] = group
+            problems[name]["group"] = group
         for tries, gain in feedback_gains(Result.model_validate(data), samples=()).items():  # only tokens need samples
             if gain is not None:
                 data["feedback_gain"][str(tries)]["interval"] = gain.interval
@@ -352,9 +354,9 @@ def _compare(a: Path, b: Path) -> _Comparison:
     max_k = min(n for counts in passed for n, _ in counts.values())
     differences = {"pass_at_1": _difference(results, passed), f"pass_at_{max_k}": _difference(results, passed, max_k)}
     if (tries := results[0].max_tries) > 1:
-        after_tries_a, after_tries_b = (counts_after(result.problems or {}, tries) for result in results)
-        if after_tries_a and after_tries_b:
-            differences[f"pass_after_{tries}_tries"] = _difference(results, [after_tries_a, after_tries_b])
+        after_tries = [counts_after(result.problems or {}, tries) or {} for result in results]
+        if all(after_tries):
+            differences[f"pass_after_{tries}_tries"] = _difference(results, after_tries)
     differences["strict_pass_at_1"] = _difference(results, [strict_counts(a), strict_counts(b)])
     differences["compile_rate"] = _difference(results, compiled)
     if results[0].agent is not None:

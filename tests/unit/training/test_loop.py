@@ -12,6 +12,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from gguf import GGUFWriter
@@ -21,6 +22,7 @@ from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.identity import FORMAT
+from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_judged
@@ -49,10 +51,10 @@ from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import _compare, _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
-from halo_forge.types.events import Finished, ignore
+from halo_forge.types.events import Finished, Listener, Note, ignore
 from support.comparing import write_result
 from support.rafting import WRONG, candidate, problem
-from support.running import UNJUDGEABLE, Events, write_answers, write_lines, write_problems
+from support.running import RESUME, UNJUDGEABLE, Events, write_answers, write_lines, write_problems
 from support.running import problem as problem_row
 
 PLAN = Plan(
@@ -164,6 +166,15 @@ def test_a_student_that_calls_tools_is_tried_on_the_dev_problems_before_the_teac
     with pytest.raises(PhaseFailed):
         loop.run(replace(ours, runner=replace(ours.runner, as_gguf=nullcontext)), 0)
     assert [spec.model for spec in specs] == ["base"]
+
+
+@pytest.mark.parametrize("name", ["./smollm2-135m", "./@runs/cycle_1/final_model"])
+def test_a_directory_is_not_taken_for_a_built_in_model_or_a_list_of_servers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    specs = executed(monkeypatch, missing=0)
+    runner(PLAN, tmp_path).sample(Path(name), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json")
+    assert [spec.model for spec in specs] == [name]
 
 
 def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -328,8 +339,9 @@ def test_a_model_that_has_lost_the_copy_of_its_adapter_gets_another_before_its_t
     ("file", "sampled", "starts_over"),
     [("adapter_config.json", "merged", True), ("adapter_config.json", "now", False), ("config.json", "other", False)],
 )
-def test_an_incomplete_test_starts_over_only_if_its_merged_weights_were_dropped(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, sampled: str, starts_over: bool
+@pytest.mark.parametrize("for_training", [False, True])
+def test_an_incomplete_phase_starts_over_only_if_its_merged_weights_were_dropped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, sampled: str, starts_over: bool, for_training: bool
 ) -> None:
     specs, cycle = executed(monkeypatch, missing=0), RunPaths(tmp_path).cycle(1)
     monkeypatch.setattr(merged, "resolve", lambda _: SimpleNamespace(sha256=lambda: "now"))
@@ -337,14 +349,32 @@ def test_an_incomplete_test_starts_over_only_if_its_merged_weights_were_dropped(
     (cycle.final_model / file).write_text("{}")
     RunFiles.of(cycle.dev).run.write_text(json.dumps({"model": {"sha256": sampled}}))
     RunFiles.of(cycle.dev).samples.write_text("{}\n")
-    runner(PLAN, tmp_path).sample(cycle.final_model, "train", Path("ids"), Sampling(1, 0.8), 7, cycle.dev)
+    run = runner(PLAN, tmp_path)
+    run.sample(cycle.final_model, "train", Path("ids"), Sampling(1, 0.8), 7, cycle.dev, for_training=for_training)
     assert [spec.fresh for spec in specs] == [starts_over]
 
 
-def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path) -> None:
-    write_result(result := tmp_path / "samples.json", [(1, 1)])
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_a_teachers_tokens_are_unknown_if_its_samples_were_deleted(tmp_path: Path, is_emptied: bool) -> None:
+    write_result(result := tmp_path / "samples.json", [(1, 1)], missing=0, unscored=0, samples={"total": 1})
+    if is_emptied:
+        RunFiles.of(result).samples.touch()
     record = _teacher_record(result, {"seconds": 2.0, "hardware": None})
     assert (record["prompt_tokens"], record["usd"], record["seconds"]) == (None, None, 2.0)
+
+
+def test_a_phase_that_refuses_to_be_judged_again_keeps_its_result(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(phases, "execute_in_child", Mock(side_effect=StoreError("other prompts")))
+    result = drawn(tmp_path, kept=3, unscored=0)
+    RunFiles.of(result).run.write_text(json.dumps({"format": FORMAT - 1}))
+    run = replace(runner(PLAN, tmp_path), rejudges_earlier=True)
+    with pytest.raises(StoreError):
+        run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, result)
+    assert result.exists()
+    assert not is_complete(result)
+    assert is_complete(result, allow_unjudged=True)  # so a judge error that recurs still counts as lasting
 
 
 def test_a_teachers_deleted_result_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -454,6 +484,17 @@ def test_a_cycle_that_is_trained_again_with_other_settings_loses_its_dev_scores(
     assert [place.cycle(number).dev.exists() for number in (1, 2)] == [True, False]
 
 
+@pytest.mark.parametrize("go_on", [True, False])
+def test_an_adapter_on_a_deleted_model_is_trained_again(tmp_path: Path, go_on: bool) -> None:
+    place, plan = begun(tmp_path, done=3), replace(PLAN, go_on=go_on)
+    place.plan.write_text(json.dumps(plan.identity()))
+    place.cycle(3).final_model.mkdir()
+    (place.cycle(3).final_model / "config.json").write_text("{}")  # merged weights need no other model
+    (place.cycle(1).root / NAME).unlink()
+    claim(place, plan)
+    assert [(place.cycle(number).root / NAME).exists() for number in (2, 3)] == [not go_on, True]
+
+
 def test_the_teacher_is_fixed_by_a_sample_that_is_not_judged_yet(tmp_path: Path) -> None:
     place, taught = begun(tmp_path, done=0), replace(PLAN, teacher=Teacher("big"))
     check_resumable(place, taught, knows_base=True)
@@ -526,6 +567,15 @@ def test_a_cycle_that_was_given_up_loses_its_samples_with_their_model(tmp_path: 
     assert drawn.run.exists() == place.final.exists() != is_deleted
 
 
+def test_a_users_cycle_0_is_no_deleted_model(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=0)
+    place.cycle(0).root.mkdir()
+    started = RunFiles.of(place.cycle(1).samples).run
+    started.write_text("{}")
+    claim(place, PLAN)
+    assert started.exists()
+
+
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"cycles: 3 there, 1 now"):
         claim(begun(tmp_path, done=2), replace(PLAN, cycles=1))
@@ -596,6 +646,24 @@ def test_a_run_resumes_from_another_working_directory(
         check_resumable(place, replace(PLAN, model="other", base=Path("other")), knows_base=True)
 
 
+@pytest.mark.parametrize("is_copy", [True, False])
+def test_another_folders_model_of_the_same_name_needs_the_same_weights(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_copy: bool
+) -> None:
+    plan = replace(PLAN, model="base")
+    for project in ("first", "second"):
+        shutil.copytree(Path(__file__).parents[2] / "golden/earlier/d936599d/model", tmp_path / project / "base")
+    monkeypatch.chdir(tmp_path / "first")
+    claim(place := RunPaths(tmp_path / "out"), plan)
+
+    monkeypatch.chdir(tmp_path / "second")
+    if not is_copy:
+        weights = Path("base/model.safetensors")
+        weights.write_bytes(weights.read_bytes()[:-4] + b"else")
+    with nullcontext() if is_copy else pytest.raises(StoreError, match=r"\(base: "):
+        check_resumable(place, plan, knows_base=True)
+
+
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     assert stored_defaults(RunPaths(tmp_path)) is None
     place = begun(tmp_path, done=1)
@@ -609,9 +677,10 @@ def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     check_resumable(place, first, knows_base=True)
 
 
-def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path) -> None:
+@pytest.mark.parametrize("phase", ["baseline", "cycle_1/samples", "cycle_1/dev"])
+def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path, phase: str) -> None:
     place = begun(tmp_path, done=1)
-    baseline = tmp_path / "baseline.run.json"
+    baseline = tmp_path / f"{phase}.run.json"
     corrected = replace(PLAN, hashes=("read", "differently", "now"))
     baseline.write_text(json.dumps({"format": FORMAT}))
     with pytest.raises(StoreError, match="other settings"):
@@ -660,7 +729,8 @@ def test_the_time_between_a_kill_and_going_on_is_not_the_runs(tmp_path: Path) ->
     (tmp_path / "run.lock").touch()
     for path in tmp_path.rglob("*"):
         os.utime(path, (1100.0, 1100.0))
-    (tmp_path / "nohup.out").touch()
+    for name in ("nohup.out", "printed.json"):
+        (tmp_path / name).touch()
     claim(place, OTHERWISE)  # which writes another plan
     close_session(place)
     assert 100 <= session_seconds(place) < 130
@@ -782,6 +852,68 @@ def test_an_unfinished_phase_is_judged_again_after_a_tool_was_updated(tmp_path: 
     sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, output, rounds)
     assert json.loads(output.read_bytes())["run"]["tools"] == stored["tools"]
     assert strict_counts(output) == {"a": (8, 0)}
+
+
+def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place, teacher = begun(tmp_path, done=0), Teacher("wrong", RunSettings(tries=2))
+    output = place.cycle(1).samples
+
+    def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
+        output.write_text('{"missing": 1}')
+        listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)"))
+        return Result(pass_at_k={1: 0.0}, missing=1)
+
+    monkeypatch.setattr(phases, "execute_in_child", execute)
+    with pytest.raises(PhaseFailed, match=r"not complete: start over \(--fresh\)$"):
+        runner(PLAN, tmp_path).sample_teacher(teacher, PromptStyle.CHAT, Path("ids"), output, None)
+    check_resumable(place, replace(PLAN, teacher=Teacher("big")), knows_base=True)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_phase_advises_to_resume_only_if_the_run_was_stopped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stopped: bool
+) -> None:
+    def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
+        if is_stopped:
+            cancel.set()
+        listener(Note(f"what happened; {RESUME}"))
+        return Result(pass_at_k={1: 0.0}, missing=0, unscored=1)
+
+    monkeypatch.setattr(phases, "execute_in_child", execute)
+    run = replace(runner(PLAN, tmp_path), listener=(events := Events()))
+    run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json", for_training=True)
+    assert events.notes == [f"what happened; {RESUME}" if is_stopped else "what happened"]
+
+
+def test_a_training_is_kept_on_a_file_system_without_permissions(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cycle = RunPaths(tmp_path).cycle(1)
+
+    def train(*_: object) -> None:
+        for folder in (cycle.adapter, cycle.final_model):
+            (cycle.work / folder.name).mkdir()
+            (cycle.work / folder.name / "model.safetensors").touch()
+        (cycle.work / cycle.figures.name).touch()
+
+    monkeypatch.setattr(Trainer, "_run", train)
+    monkeypatch.setattr(os, "chmod", Mock(side_effect=PermissionError))
+    Trainer(1, threading.Event(), ignore).train(PLAN.base, cycle, PLAN.training)
+    assert (cycle.final_model / "model.safetensors").exists()
+
+
+@pytest.mark.parametrize(("home", "runs"), [("/home/ada", 0), ("/home/bob", 1)])
+def test_a_result_whose_ids_have_another_home_is_written_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, home: str, runs: int
+) -> None:
+    monkeypatch.setenv("HOME", home)
+    specs, files, one = executed(monkeypatch, missing=0), RunFiles.of(tmp_path / "x.json"), candidate("/home/ada/a", 0)
+    files.result.write_text(json.dumps({"missing": 0, "unscored": 0, "problems": {"~/a": {}}}))
+    files.samples.write_bytes(encode_judged(JudgedSample(one.sample, one.verdict, Times())))
+    runner(PLAN, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, files.result)
+    assert len(specs) == runs
 
 
 def test_the_sham_gets_no_later_try(tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import ENGINES, ModelSource, find_model, open_engine
+from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads, with_unjudgeable_warning
 from halo_forge.runs.episode_estimates import with_typical_usage
@@ -212,7 +212,7 @@ def _checked_student(setup: Setup, tokenizer: Callable[[], PromptTokenizer]) -> 
 
     others = (problem for other in setup.others.values() for problem in other.problems)
     problems = (*parts.train, *parts.dev, *parts.test, *others)  # an engine may size its context by them
-    engine, _ = _plan_engine(plan, find_model(str(plan.base), plan.settings.engine), plan.settings, problems)
+    engine, _ = _plan_engine(plan, find_model(as_model_name(plan.base), plan.settings.engine), plan.settings, problems)
     _check_style(plan, tokenizer().style)  # loading it refuses a model that does not chat, if an agent needs that
     return engine
 
