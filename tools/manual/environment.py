@@ -64,7 +64,7 @@ OF_THE_SYSTEM = {
         "Helps to find [a repository's environment](commits.md#the-python-environment).",
     ),
     "XDG_CONFIG_HOME": "The directory in which halo-forge looks for `llama.cpp/config.ini`; by default `~/.config`.",
-    "LOCAL_RANK": "Set by `torchrun` and `accelerate`. Selects the GPU of a training process.",
+    "LOCAL_RANK": "Set by `accelerate` for `--train-gpus`. Selects the GPU of a training process.",
     "LOCAL_WORLD_SIZE": "Set by `torchrun` and `accelerate`. Reward functions divide the machine's CPUs among this "
     "many processes.",
 }

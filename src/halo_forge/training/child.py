@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
@@ -13,6 +14,8 @@ from halo_forge.errors import ChildHung, stop_if_cancelled
 from halo_forge.models.base import limit_openmp_spinning
 
 _POLL_S = 0.2
+# A cluster's launcher sets these for its own processes. A child that inherits one waits for peers that never start.
+_LAUNCHER_VARIABLES = ("LOCAL_RANK", "WORLD_SIZE", "PMI_SIZE", "OMPI_COMM_WORLD_SIZE", "MV2_COMM_WORLD_SIZE")
 
 
 def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[[str], None], log: int) -> int:
@@ -26,7 +29,8 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
         ChildHung: the child was inactive for a long time, and was killed.
     """
     limit_openmp_spinning()
-    child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True, errors="replace")
+    env = {name: value for name, value in os.environ.items() if name not in _LAUNCHER_VARIABLES}
+    child = Child(python_module(*arguments), env=env, stdout=subprocess.PIPE, stderr=log, text=True, errors="replace")
     assert child.process.stdout is not None
     with child.process.stdout as lines, child, closing(HangWatch(child, log)) as watch:
         threading.Thread(target=_kill_at_end, args=(child, cancel), daemon=True).start()

@@ -63,6 +63,15 @@ def test_the_exit_status(tmp_path: Path, status: int) -> None:
     assert child.listen([name, str(status)], threading.Event(), print, 2) == status
 
 
+@pytest.mark.parametrize("variable", ["LOCAL_RANK", "WORLD_SIZE", "PMI_SIZE"])
+def test_a_process_is_no_rank_of_its_parents_job(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, variable: str
+) -> None:
+    monkeypatch.setenv(variable, "2")
+    name = module(tmp_path, "sys.exit(sys.argv[1] in os.environ)")
+    assert child.listen([name, variable], threading.Event(), print, 2) == 0
+
+
 def test_a_process_that_was_killed(tmp_path: Path) -> None:
     name = module(tmp_path, "os.kill(os.getpid(), signal.SIGKILL)")
     assert child.listen([name], threading.Event(), print, 2) == -signal.SIGKILL
