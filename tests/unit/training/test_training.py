@@ -325,6 +325,8 @@ def test_a_single_process_sees_the_first_of_the_users_gpus(given: dict[str, str]
 
 def test_a_training_has_full_float32_products_and_sends_no_telemetry() -> None:
     environment = {"TORCH_ALLOW_TF32_CUBLAS_OVERRIDE": "1", "NVIDIA_TF32_OVERRIDE": "1"}
+    environment["ACCELERATE_MIXED_PRECISION"] = "bf16"
     prepare_environment(environment)
+    assert "ACCELERATE_MIXED_PRECISION" not in environment
     assert not any("TF32" in name for name in environment)
     assert environment["HF_HUB_DISABLE_TELEMETRY"] == "1"
