@@ -44,7 +44,7 @@ class Checkpoints:
     """The checkpoints of one job."""
 
     def __init__(self, job: Job) -> None:
-        self.folder = job.place / CHECKPOINTS
+        self.folder = job.place.absolute() / CHECKPOINTS  # TRL would expand a leading ~
         self._identity: JSONObject = {
             "base": os.path.abspath(job.base),
             "examples": file_sha256(job.examples),

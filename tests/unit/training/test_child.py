@@ -177,6 +177,12 @@ def test_a_checkpoint_with_a_damaged_file_of_the_right_size_is_not_resumed(tmp_p
     assert checkpoints.latest() is None
 
 
+def test_checkpoints_of_a_folder_named_tilde_stay_out_of_the_home_folder(tmp_path: Path) -> None:
+    (tmp_path / "examples.jsonl").write_text("{}\n")
+    checkpoints = Checkpoints(Job(tmp_path, tmp_path / "examples.jsonl", Path("~/sft"), TrainSettings()))
+    assert checkpoints.folder.expanduser().is_relative_to(Path.cwd() / "~")
+
+
 @pytest.mark.parametrize("is_resumed", [False, True])
 def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_resumed: bool
