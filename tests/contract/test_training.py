@@ -338,6 +338,18 @@ def test_the_trainer_counts_the_answer_and_its_end_and_no_padding(base: Path, mo
     assert left == []
 
 
+def test_a_pad_token_without_an_embedding_is_neither_used_nor_lost(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    tokenizer = transformers.AutoTokenizer.from_pretrained(base)
+    tokenizer.add_special_tokens({"pad_token": "[PAD]"})
+    tokenizer.save_pretrained(base)
+    batches: list[dict[str, Any]] = []
+    monkeypatch.setattr(train._SFTTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
+    given = job(base, settings=replace(ONE_PASS, batch=3, micro_batch=3))
+    trained(given)
+    assert batches[0]["input_ids"].max() < tokenizer.pad_token_id
+    assert transformers.AutoTokenizer.from_pretrained(given.place / ADAPTER).pad_token == "[PAD]"
+
+
 def test_the_loss_is_that_of_the_answers_tokens(base: Path) -> None:
     """Worked out by hand: the mean over a batch's answer tokens, whatever their examples are long."""
     several = [Example(EXAMPLES[0].prompt, (9, END)), Example(EXAMPLES[1].prompt, (7, 8, 9, 10, 11, END))]

@@ -106,6 +106,8 @@ class LoraTrainer:
         if base.base_model is base:  # Llama 4 misnames its backbone, which TRL calls to compute the loss
             base.base_model_prefix = "model"
         self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
+        if (self.tokenizer.pad_token_id or 0) >= len(base.get_input_embeddings().weight):
+            self.tokenizer.pad_token = None  # it has no embedding; TRL then pads with the end token
         self._end_map = self._end_replacements(base)
         adapted = with_new_adapter(base, self.settings)
         self.model, self._layers, self._frozen = adapted.model, adapted.layers, adapted.frozen
@@ -227,7 +229,7 @@ class LoraTrainer:
         """
         self._report_progress(stage="comparing with the base")
         self.model.save_pretrained(self.job.place / ADAPTER)
-        self.tokenizer.save_pretrained(self.job.place / ADAPTER)
+        read_tokenizer(self.weights).save_pretrained(self.job.place / ADAPTER)  # training may change its pad token
         model = self._reload_model()
         examples = checks.checked_examples(self.examples)
         weight_change, relative_change = checks.weight_change_norms(model)
