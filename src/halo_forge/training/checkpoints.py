@@ -1,6 +1,6 @@
 """Decides which checkpoint an interrupted training resumes from. TRL writes and loads the checkpoints themselves.
 
-A checkpoint counts only if it was written completely, and for the same model path, examples and settings.
+A checkpoint counts only if it was written completely, and for the same model files, examples and settings.
 """
 
 from __future__ import annotations
@@ -9,10 +9,12 @@ import json
 import os
 import shutil
 from dataclasses import asdict, dataclass
+from functools import cached_property
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError
+from halo_forge.models.directories import resolve
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document, read_lines
 from halo_forge.training import done_marker
@@ -45,13 +47,17 @@ class Checkpoints:
 
     def __init__(self, job: Job) -> None:
         self.folder = job.place.absolute() / CHECKPOINTS  # TRL would expand a leading ~
-        self._identity: JSONObject = {
-            "base": os.path.abspath(job.base),
-            "examples": file_sha256(job.examples),
-            "settings": job.settings.as_json() | {"micro_batch": None},  # may be lowered if memory runs out
-            "processes": job.processes,
+        self._job = job
+
+    @cached_property
+    def _identity(self) -> JSONObject:
+        base = resolve(self._job.base)
+        return {
+            "base": [base.sha256(), base.config_sha256()],
+            "examples": file_sha256(self._job.examples),
+            "settings": self._job.settings.as_json() | {"micro_batch": None},  # may be lowered if memory runs out
+            "processes": self._job.processes,
         }
-        self._example_count = sum(1 for _ in read_lines(job.examples))
 
     def latest(self) -> Checkpoint | None:
         """The intact checkpoint with the most steps; ``None`` if there is none."""
@@ -62,14 +68,16 @@ class Checkpoints:
             except (StoreError, OSError):  # it is incomplete or damaged, or the first process is deleting it
                 continue
             record = json.loads((directory / _RECORD_FILE).read_bytes())
-            if self._with_actual_steps(record["job"]) == self._with_actual_steps(self._identity):
+            if self._comparable(record["job"]) == self._comparable(self._identity):
                 steps = tuple(TrainingStep(**step) for step in record["steps"])
                 candidates.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
         return max(candidates, key=lambda checkpoint: len(checkpoint.steps), default=None)
 
-    def _with_actual_steps(self, job: JSONObject) -> JSONObject:
+    def _comparable(self, job: JSONObject) -> JSONObject:
         """A job's identity with the actual number of steps in place of `TrainSettings.steps`, which is a minimum."""
-        steps = TrainSettings.from_json(job["settings"]).total_steps(self._example_count)
+        if job["base"] == os.path.abspath(self._job.base):  # earlier releases recorded only the path
+            job = job | {"base": self._identity["base"]}
+        steps = TrainSettings.from_json(job["settings"]).total_steps(sum(1 for _ in read_lines(self._job.examples)))
         return job | {"settings": job["settings"] | {"steps": steps}}
 
     def commit(self, checkpoint: Checkpoint) -> None:

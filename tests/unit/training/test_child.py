@@ -8,6 +8,7 @@ import subprocess
 import sys
 import threading
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -165,6 +166,7 @@ def test_a_terminals_interrupt_is_for_the_parent(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["optimizer.pt", "halo-forge.json"])
 def test_a_checkpoint_with_a_damaged_file_of_the_right_size_is_not_resumed(tmp_path: Path, name: str) -> None:
     (tmp_path / "examples.jsonl").write_text("{}\n")
+    (tmp_path / "model.safetensors").touch()
     checkpoints = Checkpoints(Job(tmp_path, tmp_path / "examples.jsonl", tmp_path, TrainSettings()))
     checkpoint = Checkpoint(checkpoints.folder / "checkpoint-5", (), None, 1.0)
     checkpoint.directory.mkdir(parents=True)
@@ -175,6 +177,25 @@ def test_a_checkpoint_with_a_damaged_file_of_the_right_size_is_not_resumed(tmp_p
     damaged = checkpoint.directory / name
     damaged.write_bytes(bytes(damaged.stat().st_size))
     assert checkpoints.latest() is None
+
+
+@pytest.mark.parametrize("change", ["moved", "recorded by its path", "model.safetensors", "config.json"])
+def test_a_checkpoint_is_for_the_same_model_wherever_it_is(tmp_path: Path, change: str) -> None:
+    job = Job(tmp_path / "base", tmp_path / "examples.jsonl", tmp_path, TrainSettings())
+    job.examples.write_text("{}\n")
+    job.base.mkdir()
+    (job.base / "model.safetensors").touch()
+    checkpoints = Checkpoints(job)
+    if change == "recorded by its path":
+        checkpoints._identity["base"] = str(job.base)
+    (checkpoints.folder / "checkpoint-5").mkdir(parents=True)
+    checkpoints.commit(Checkpoint(checkpoints.folder / "checkpoint-5", (), None, 1.0))
+
+    if change == "moved":
+        job = replace(job, base=job.base.rename(tmp_path / "moved"))
+    if is_edited := "." in change:
+        (job.base / change).write_text("{}")
+    assert (Checkpoints(job).latest() is None) == is_edited
 
 
 def test_checkpoints_of_a_folder_named_tilde_stay_out_of_the_home_folder(tmp_path: Path) -> None:
@@ -189,6 +210,7 @@ def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
 ) -> None:
     paths, earlier_s = CyclePaths(tmp_path), 1e6
     paths.examples.write_text("{}\n")
+    (tmp_path / "model.safetensors").touch()
     if is_resumed:
         checkpoints = Checkpoints(Job(tmp_path, paths.examples, paths.work, TrainSettings()))
         (checkpoints.folder / "checkpoint-5").mkdir(parents=True)
