@@ -295,6 +295,7 @@ def show_one_gpu(environment: MutableMapping[str, str]) -> None:
 TRAINING_STAGE = "training"  # the only stage whose memory use depends on the batch size
 ADAPTER = "adapter"
 FINAL_MODEL = "final_model"
+JOB_FILE = "job.json"
 FIGURES = "training.json"  # holds the `TrainFigures`
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from functools import partial
 from pathlib import Path
 
 from halo_forge.models.directories import short_name
@@ -13,7 +12,7 @@ from halo_forge.runs.outputs import official_outputs, run_outputs, trackers_outp
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import Output, beside, document_with, lines_with, read_document
 from halo_forge.training import done_marker
-from halo_forge.training.job import FIGURES
+from halo_forge.training.job import FIGURES, JOB_FILE
 from halo_forge.training.plan import SPLITS, CyclePaths, RunPaths, phase_record
 
 _IS_FIGURES = document_with("examples", "steps", "sum_lr")
@@ -23,16 +22,27 @@ _CYCLE_NAME = re.compile(r"cycle_\d+")
 def training_outputs(paths: CyclePaths, *, exports: bool) -> list[Output]:
     """The files of one training. Without `exports`, a GGUF file is among them only if it is ours."""
     examples = Output(paths.examples, lines_with("prompt", "answer", "problem_id", "cycle"))  # is written first
-    is_our_model = beside(examples, partial(_is_trained_here, paths))
-    gguf = Output(paths.gguf, beside(examples, partial(_is_exported_here, paths)))
+    done = Output(paths.root / done_marker.NAME, lambda path: paths.record.name in read_document(path)["files"])
+    figures = Output(paths.figures, _IS_FIGURES)
+    # Each of these shows that a training was here, because the user may have deleted the others.
+    of_end = (done, figures, Output(paths.work / FIGURES, _IS_FIGURES))
+    of_start = (examples, Output(paths.work / JOB_FILE, document_with("base", "examples", "place")), *of_end)
+
+    def has_started(_: Path) -> bool:
+        return any(record.is_ours() for record in of_start)
+
+    def is_our_model(folder: Path) -> bool:
+        return any(record.is_ours() for record in of_end) and _has_recorded_sizes(folder)
+
+    gguf = Output(paths.gguf, lambda file: has_started(file) and _is_exported_here(paths, file))
     return [
         examples,
         Output(paths.record, _is_record),
-        Output(paths.root / done_marker.NAME, lambda path: paths.record.name in read_document(path)["files"]),
-        Output(paths.figures, _IS_FIGURES),
+        done,
+        figures,
         Output(paths.energy, document_with("session", "devices")),
-        Output(paths.log, beside(examples)),
-        Output(paths.work, beside(examples), is_folder=True),
+        Output(paths.log, has_started),
+        Output(paths.work, has_started, is_folder=True),
         Output(paths.adapter, is_our_model, is_folder=True),
         Output(paths.final_model, is_our_model, is_folder=True),
         *([gguf] if exports or gguf.is_ours() else []),
@@ -44,12 +54,10 @@ def _is_record(file: Path) -> bool:
     return is_listed or document_with("halo_forge", "training")(file)
 
 
-def _is_trained_here(paths: CyclePaths, folder: Path) -> bool:
-    """Whether a training has ended here, and those of its weights that are still in `folder` have kept their sizes."""
-    has_ended = any(Output(place / FIGURES, _IS_FIGURES).is_ours() for place in (paths.root, paths.work))
-    sizes = done_marker.recorded_sizes(paths.root)
-    weights = (file for file in folder.glob("*.safetensors") if file in sizes)
-    return has_ended and all(file.stat().st_size == sizes[file] for file in weights)
+def _has_recorded_sizes(model: Path) -> bool:
+    """Whether those of a training's weights that are still in the folder `model` have kept their sizes."""
+    sizes = done_marker.recorded_sizes(model.parent)
+    return all(file.stat().st_size == sizes[file] for file in model.glob("*.safetensors") if file in sizes)
 
 
 def _is_exported_here(paths: CyclePaths, file: Path) -> bool:

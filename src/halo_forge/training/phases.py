@@ -40,7 +40,7 @@ from halo_forge.store.lines import decode_judged, decode_line, encode_document, 
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
-from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, memory_advice
+from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, JOB_FILE, Job, TrainSettings, memory_advice
 from halo_forge.training.merged import was_dropped_since
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
@@ -147,7 +147,7 @@ class Trainer:
         return [stage_id(digest) for digest in (*gguf_hashes, weights.sha256())]
 
     def _run(self, job: Job, log: int, log_path: Path) -> None:
-        file = job.place / "job.json"
+        file = job.place / JOB_FILE
         job.write(file)
         command = ["halo_forge.training.trainer", str(file)]
         if self.processes > 1:

@@ -22,6 +22,7 @@ from halo_forge.store.ownership import declare
 from halo_forge.training import done_marker, sft
 from halo_forge.training.conversations import Encoded
 from halo_forge.training.examples import Example
+from halo_forge.training.job import JOB_FILE, Job, TrainSettings
 from halo_forge.training.outputs import raft_outputs, training_outputs
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import RunPaths
@@ -188,6 +189,21 @@ def test_weights_that_replaced_ours_are_not_ours(tmp_path: Path) -> None:
     (paths.cycle(1).final_model / "model.safetensors").write_text("theirs")
     with pytest.raises(StoreError, match="final_model exists"):
         declare(reads=[], writes=raft_outputs(paths, exports=True))
+
+
+@pytest.mark.parametrize("name", ["examples.jsonl", "training.json"])
+def test_a_training_that_lost_one_file_is_still_ours(tmp_path: Path, name: str) -> None:
+    stored = Path(__file__).parents[2] / "golden/earlier/d936599d/training"
+    paths = RunPaths(shutil.copytree(stored, tmp_path / "run"))
+    (paths.cycle(1).root / name).unlink()
+    declare(reads=[], writes=raft_outputs(paths, exports=True))
+
+
+def test_an_interrupted_training_that_lost_its_examples_is_still_ours(tmp_path: Path) -> None:
+    paths = SftPaths(tmp_path)
+    paths.work.mkdir()
+    Job(Path("m"), paths.examples, paths.work, TrainSettings()).write(paths.work / JOB_FILE)
+    check(tmp_path)
 
 
 def test_a_place_that_cannot_be_written(tmp_path: Path) -> None:
