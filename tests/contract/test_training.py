@@ -583,6 +583,14 @@ def test_the_parts_of_an_attention_layer_count_as_attention() -> None:
     assert {target.kind for target in layers._targets(model) if ".indexer." in target.name} == {Layers.ATTENTION}
 
 
+@pytest.mark.parametrize(("model_type", "name"), [("xlstm", ".mlstm_layer."), ("recurrent_gemma", ".temporal_block.")])
+def test_recurrent_layers_count_as_attention(model_type: str, name: str) -> None:
+    config = transformers.AutoConfig.for_model(model_type, num_hidden_layers=3)
+    with torch.device("meta"):
+        model = transformers.AutoModelForCausalLM.from_config(config)
+    assert all((target.kind is Layers.ATTENTION) == (name in target.name) for target in layers._targets(model))
+
+
 def test_training_goes_on_from_a_trained_model(finished: Job) -> None:
     second = job(finished.place / FINAL_MODEL, "second")
     trained(second)

@@ -23,7 +23,7 @@ from halo_forge.models.transformers.load import takes_images
 from halo_forge.training.enums import Layers
 from halo_forge.training.job import TrainSettings
 
-_ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
+_ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv|RecurrentBlock|xLSTMLayer")  # in class names
 _NOT_FOR_TEXT = re.compile("vision|visual|image|audio")
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
 _ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts", "moe_topk")
