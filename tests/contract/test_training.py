@@ -48,7 +48,7 @@ from halo_forge.training.job import (
 )
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.resources import training_memory
+from halo_forge.training.resources import model_bytes, training_memory
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Counted, Done, Event, Note, Waiting
 
@@ -135,6 +135,14 @@ def test_a_model_without_one_hidden_size_is_refused_in_the_plan(tmp_path: Path) 
     save_file({"weight": torch.zeros(1)}, tmp_path / "model.safetensors")
     with pytest.raises(UserError, match="blt has no hidden_size"):
         training_memory(tmp_path, tokens=100)
+
+
+def test_weights_of_an_unnamed_type_are_planned_in_float32_as_they_are_saved(base: Path) -> None:
+    in_float32 = model_bytes(base)
+    file = base / "model.safetensors"
+    save_file({name: tensor.half() for name, tensor in load_file(file).items()}, file)
+    edit(base / "config.json", dtype=None)
+    assert model_bytes(base) == pytest.approx(in_float32, rel=0.05)
 
 
 # What counts in the loss

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.text import format_bytes
@@ -26,11 +27,8 @@ def loss_bytes(tokens: int, vocabulary: int) -> int:
 
 def training_memory(base: Path, tokens: int) -> tuple[float, float]:
     """Roughly the bytes for training on `tokens` at once, in bfloat16 and in float32, with gradient checkpointing."""
-    from halo_forge.models.transformers.load import float32_bytes, read_config
-
-    weights = resolve(base)
-    config = read_config(weights)
-    parameters, text_config = float32_bytes(weights, config) / 4, config.get_text_config()
+    parameters, config = _parameters_and_config(base)
+    text_config = config.get_text_config()
     if not hasattr(text_config, "hidden_size"):
         raise UserError(f"the model type {config.model_type} has no hidden_size, which training needs; choose another")
     activations = tokens * text_config.hidden_size * (text_config.num_hidden_layers + _LAYER_VECTORS)
@@ -79,8 +77,17 @@ class DiskNeeds:
 
 def model_bytes(base: Path) -> int:
     """The size of a model that is trained from `base`. It is not quantised, even if the base is."""
-    from halo_forge.models.transformers.load import float32_bytes, read_config, stored_dtype
+    from halo_forge.models.transformers.load import stored_dtype
+
+    parameters, config = _parameters_and_config(base)
+    return int(parameters * stored_dtype(config).itemsize)
+
+
+def _parameters_and_config(base: Path) -> tuple[float, Any]:
+    from halo_forge.models.transformers.load import count_parameters, float32_bytes, read_config
 
     weights = resolve(base)
     config = read_config(weights)
-    return int(float32_bytes(weights, config) / 4 * stored_dtype(config).itemsize)
+    if config.dtype is None:  # then the size of the files does not tell
+        return count_parameters(weights, config), config
+    return float32_bytes(weights, config) / 4, config

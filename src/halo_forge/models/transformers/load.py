@@ -179,10 +179,14 @@ def takes_images(config: Any) -> bool:
     return getattr(config, "vision_config", None) is not None
 
 
+def count_parameters(weights: Checkpoint, config: Any) -> int:
+    with _as_model_error(weights.base), torch.device("meta"):
+        return int(_model_class(config).from_config(config).num_parameters())
+
+
 def float32_bytes(weights: Checkpoint, config: Any) -> float:
     if quantization_of(config) is not None:  # the file size does not tell the parameter count
-        with _as_model_error(weights.base), torch.device("meta"):
-            return float(torch.float32.itemsize * _model_class(config).from_config(config).num_parameters())
+        return float(torch.float32.itemsize * count_parameters(weights, config))
     return float(weight_bytes(weights.base) * torch.float32.itemsize / stored_dtype(config).itemsize)
 
 
