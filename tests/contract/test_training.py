@@ -634,7 +634,9 @@ def test_an_untrained_end_token_is_refused_and_with_the_advice_another_one_is_le
     weights["lm_head.weight"][END] = weights["lm_head.weight"][END + 1]  # another special token
     save_file(weights, base / "model.safetensors", metadata={"format": "pt"})
     given = job(base, settings=replace(SETTINGS, learning_rate=1e-2))
-    with pytest.raises(TrainingError, match=r"<\|im_end\|> is untrained.*eos_token_id in its generation_config.json"):
+    with pytest.raises(
+        TrainingError, match=r"<\|im_end\|> is untrained.*eos_token_id in its generation_config.json .an adapter"
+    ):
         trained(given)
 
     edit(base / "generation_config.json", eos_token_id=[0, END])

@@ -43,6 +43,6 @@ def end_replacements(
             raise TrainingError(
                 f"the model's end token {tokenizer.token_text(token)} is untrained: it has the same weights as unused "
                 "tokens, so the trained model would not stop; add the token that ends its documents to eos_token_id in "
-                "its generation_config.json, or train a chat model"
+                "its generation_config.json (an adapter uses that of its base), or train a chat model"
             )
     return {}
