@@ -139,10 +139,10 @@ class TrainingStep:
     """One optimiser step.
 
     Attributes:
-        loss: mean over the answer tokens, in nats.
+        loss: mean over the answer tokens, in nats, plus the loss for balancing the experts if the routers learn.
         grad_norm: gradient norm before clipping.
-        entropy: entropy of the next token, in nats.
-        accuracy: share of the answer tokens that were the model's top token.
+        entropy: entropy of the next token, in nats, as a mean over the micro-batches.
+        accuracy: share of the answer tokens that were the model's top token, as a mean over the micro-batches.
     """
 
     number: int
@@ -252,7 +252,7 @@ def check_step(norms: Sequence[float], loss: float) -> None:
 
 
 def check_figures(figures: TrainFigures) -> None:
-    """Raise `TrainingError` if the weights did not change, or if the saved weights are not the trained ones."""
+    """Raise `TrainingError` if the adapter changes no weight, or if the saved weights are not the trained ones."""
     check_losses(figures.steps, figures.pass_steps)
     if figures.sum_lr <= 0:
         raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
