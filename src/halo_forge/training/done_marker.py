@@ -14,6 +14,7 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
+from halo_forge.types import JSONObject
 
 NAME = "DONE.json"
 LOCK_FILE = "run.lock"
@@ -31,18 +32,21 @@ def mark_complete(directory: Path, parts: Iterable[str]) -> None:
     files.atomic_write(directory / NAME, [encode_document({"files": file_records})])
 
 
+def _records(directory: Path) -> JSONObject:
+    records: JSONObject = json.loads((directory / NAME).read_bytes())["files"]
+    return records
+
+
 def unlist_folder(directory: Path, part: str) -> None:
     """Remove the folder `part` from ``DONE.json``, so that it can change while the directory stays complete."""
-    file_records = json.loads((directory / NAME).read_bytes())["files"]
-    remaining = {name: record for name, record in file_records.items() if Path(name).parts[0] != part}
+    remaining = {name: record for name, record in _records(directory).items() if Path(name).parts[0] != part}
     files.atomic_write(directory / NAME, [encode_document({"files": remaining})])
 
 
 def recorded_sizes(directory: Path) -> dict[Path, int]:
     """The size of each file when the directory was marked as complete; empty if the mark is missing or damaged."""
     try:
-        file_records = json.loads((directory / NAME).read_bytes())["files"]
-        return {directory / name: record["bytes"] for name, record in file_records.items()}
+        return {directory / name: record["bytes"] for name, record in _records(directory).items()}
     except _MISSING_OR_DAMAGED:
         return {}
 
@@ -50,8 +54,7 @@ def recorded_sizes(directory: Path) -> dict[Path, int]:
 def is_complete(directory: Path) -> bool:
     """Whether `mark_complete` finished and every file still has its recorded size. Only `verify` compares hashes."""
     try:
-        file_records = json.loads((directory / NAME).read_bytes())["files"]
-        return all((directory / name).stat().st_size == record["bytes"] for name, record in file_records.items())
+        return all((directory / name).stat().st_size == record["bytes"] for name, record in _records(directory).items())
     except _MISSING_OR_DAMAGED:
         return False
 
@@ -60,7 +63,7 @@ def verify(directory: Path) -> None:
     """Raise `StoreError` if the directory is not complete, or if the hash of a file has changed."""
     if not is_complete(directory):
         raise StoreError(f"{directory} is not complete; run the command that makes it again")
-    for name, record in json.loads((directory / NAME).read_bytes())["files"].items():
+    for name, record in _records(directory).items():
         if file_sha256(directory / name) != record.get("sha256"):
             raise StoreError(f"{directory / name} is not what was written; remove {directory} and run it again")
 
