@@ -87,8 +87,8 @@ class LoraTrainer:
         self.weights = resolve(job.base)
         self.config = read_config(self.weights)
         self.tokenizer = read_tokenizer(self.weights)
-        longest, context = max((len(e.input_ids) for e in self.examples), default=0), context_of(self.config)
-        if longest > context:
+        self._longest = longest = max((len(example.input_ids) for example in self.examples), default=0)
+        if longest > (context := context_of(self.config)):
             raise TrainingError(
                 f"an answer has {longest} tokens with its prompt, and the model was made for {context}; leave it out"
             )
@@ -102,7 +102,8 @@ class LoraTrainer:
             torch.cuda.set_device(LOCAL_RANK)  # each process has its own GPU
         self.settings = replace(job.settings, seed=job.settings.seed % SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
-        base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
+        self._dtype = "bfloat16" if self._in_bf16() else "float32"
+        base = load(self.weights, self.device, self._dtype)
         if base.base_model is base:  # Llama 4 misnames its backbone, which TRL calls to compute the loss
             base.base_model_prefix = "model"
         self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
@@ -159,16 +160,16 @@ class LoraTrainer:
             {"input_ids": example.input_ids, "labels": [self._end_map.get(label, label) for label in example.labels]}
             for example in self.examples
         ]
-        per_process = self.job.settings.shared_by(self.job.processes)
-        longest = max(len(example.input_ids) for example in self.examples)
-        self._uses_checkpointing = needs_checkpointing(self.model, per_process.at_once, longest, self._free_memory())
+        per_process = settings.shared_by(self.job.processes)
+        at_once = per_process.at_once
+        self._uses_checkpointing = needs_checkpointing(self.model, at_once, self._longest, self._free_memory())
         if self.job.trial and not self._uses_checkpointing:
             self._speeds = measure_speeds(self.model)
         arguments = trl.SFTConfig(
             output_dir=str(self._checkpoints.folder),
             max_steps=steps,
-            per_device_train_batch_size=per_process.at_once,
-            gradient_accumulation_steps=per_process.batch // per_process.at_once,
+            per_device_train_batch_size=at_once,
+            gradient_accumulation_steps=per_process.batch // at_once,
             learning_rate=self.learning_rate,
             warmup_steps=settings.warmup,
             max_grad_norm=settings.clip,
@@ -260,7 +261,7 @@ class LoraTrainer:
             tokens=self._callback.tokens,
             seconds=self._callback.seconds,
             device=self.device,
-            dtype="bfloat16" if self._in_bf16() else "float32",
+            dtype=self._dtype,
             versions={library.__name__: library.__version__ for library in (torch, transformers, trl, peft)},
             layers=self._layers,
             frozen=self._frozen,
