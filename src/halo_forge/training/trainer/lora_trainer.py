@@ -277,13 +277,10 @@ class LoraTrainer:
         gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
         if self.device != "cpu":
             torch.cuda.empty_cache()
-        free_bytes = self._free_memory()
-        save_dtype = stored_dtype_name(self.config)
-        if size > free_bytes and save_dtype == "float32":  # too large for the device, so try main memory
-            base = load(self.weights, "cpu", save_dtype)
-        else:
-            base = load(self.weights, self.device, "float32" if size <= free_bytes else save_dtype)
-        return adapters.with_adapter(base, self.job.place / ADAPTER)
+        fits = size <= self._free_memory()
+        dtype = "float32" if fits else stored_dtype_name(self.config)
+        device = "cpu" if not fits and dtype == "float32" else self.device  # main memory may be larger
+        return adapters.with_adapter(load(self.weights, device, dtype), self.job.place / ADAPTER)
 
     def load_saved(self) -> None:
         """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
