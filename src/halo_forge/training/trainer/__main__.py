@@ -44,12 +44,9 @@ def main(path: str) -> int:
     except HaloForgeError as error:
         report_progress(failed=str(error))
         return 1
-    except torch.OutOfMemoryError:
-        report_progress(out_of_memory="the GPU's memory")
-        raise
     except Exception as error:  # may come from any of four libraries
-        if is_out_of_memory(error):
-            report_progress(out_of_memory="memory")
+        if (is_gpu := isinstance(error, torch.OutOfMemoryError)) or is_out_of_memory(error):
+            report_progress(out_of_memory="the GPU's memory" if is_gpu else "memory")
             raise
         advice = triton_advice() if torch.cuda.is_available() else None
         why = f"{type(error).__name__}: {first_line(error)}"
