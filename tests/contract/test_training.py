@@ -48,7 +48,7 @@ from halo_forge.training.job import (
 )
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.resources import training_memory
+from halo_forge.training.resources import model_bytes, training_memory
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Counted, Done, Event, Note, Waiting
 
@@ -135,6 +135,14 @@ def test_a_model_without_one_hidden_size_is_refused_in_the_plan(tmp_path: Path) 
     save_file({"weight": torch.zeros(1)}, tmp_path / "model.safetensors")
     with pytest.raises(UserError, match="blt has no hidden_size"):
         training_memory(tmp_path, tokens=100)
+
+
+def test_weights_of_an_unnamed_type_are_planned_in_float32_as_they_are_saved(base: Path) -> None:
+    in_float32 = model_bytes(base)
+    file = base / "model.safetensors"
+    save_file({name: tensor.half() for name, tensor in load_file(file).items()}, file)
+    edit(base / "config.json", dtype=None)
+    assert model_bytes(base) == pytest.approx(in_float32, rel=0.05)
 
 
 # What counts in the loss
@@ -336,6 +344,18 @@ def test_the_trainer_counts_the_answer_and_its_end_and_no_padding(base: Path, mo
         assert learnt == ids[length - len(learnt) : length]
         assert learnt[-1] == END
     assert left == []
+
+
+def test_a_pad_token_without_an_embedding_is_neither_used_nor_lost(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    tokenizer = transformers.AutoTokenizer.from_pretrained(base)
+    tokenizer.add_special_tokens({"pad_token": "[PAD]"})
+    tokenizer.save_pretrained(base)
+    batches: list[dict[str, Any]] = []
+    monkeypatch.setattr(train._SFTTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
+    given = job(base, settings=replace(ONE_PASS, batch=3, micro_batch=3))
+    trained(given)
+    assert batches[0]["input_ids"].max() < tokenizer.pad_token_id
+    assert transformers.AutoTokenizer.from_pretrained(given.place / ADAPTER).pad_token == "[PAD]"
 
 
 def test_the_loss_is_that_of_the_answers_tokens(base: Path) -> None:
@@ -571,6 +591,14 @@ def test_the_parts_of_an_attention_layer_count_as_attention() -> None:
     assert {target.kind for target in layers._targets(model) if ".indexer." in target.name} == {Layers.ATTENTION}
 
 
+@pytest.mark.parametrize(("model_type", "name"), [("xlstm", ".mlstm_layer."), ("recurrent_gemma", ".temporal_block.")])
+def test_recurrent_layers_count_as_attention(model_type: str, name: str) -> None:
+    config = transformers.AutoConfig.for_model(model_type, num_hidden_layers=3)
+    with torch.device("meta"):
+        model = transformers.AutoModelForCausalLM.from_config(config)
+    assert all((target.kind is Layers.ATTENTION) == (name in target.name) for target in layers._targets(model))
+
+
 def test_training_goes_on_from_a_trained_model(finished: Job) -> None:
     second = job(finished.place / FINAL_MODEL, "second")
     trained(second)
@@ -606,7 +634,9 @@ def test_an_untrained_end_token_is_refused_and_with_the_advice_another_one_is_le
     weights["lm_head.weight"][END] = weights["lm_head.weight"][END + 1]  # another special token
     save_file(weights, base / "model.safetensors", metadata={"format": "pt"})
     given = job(base, settings=replace(SETTINGS, learning_rate=1e-2))
-    with pytest.raises(TrainingError, match=r"<\|im_end\|> is untrained.*eos_token_id in its generation_config.json"):
+    with pytest.raises(
+        TrainingError, match=r"<\|im_end\|> is untrained.*eos_token_id in its generation_config.json .an adapter"
+    ):
         trained(given)
 
     edit(base / "generation_config.json", eos_token_id=[0, END])

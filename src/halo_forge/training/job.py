@@ -139,10 +139,10 @@ class TrainingStep:
     """One optimiser step.
 
     Attributes:
-        loss: mean over the answer tokens, in nats.
+        loss: mean over the answer tokens, in nats, plus the loss for balancing the experts if the routers learn.
         grad_norm: gradient norm before clipping.
-        entropy: entropy of the next token, in nats.
-        accuracy: share of the answer tokens that were the model's top token.
+        entropy: entropy of the next token, in nats, as a mean over the micro-batches.
+        accuracy: share of the answer tokens that were the model's top token, as a mean over the micro-batches.
     """
 
     number: int
@@ -252,7 +252,7 @@ def check_step(norms: Sequence[float], loss: float) -> None:
 
 
 def check_figures(figures: TrainFigures) -> None:
-    """Raise `TrainingError` if the weights did not change, or if the saved weights are not the trained ones."""
+    """Raise `TrainingError` if the adapter changes no weight, or if the saved weights are not the trained ones."""
     check_losses(figures.steps, figures.pass_steps)
     if figures.sum_lr <= 0:
         raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
@@ -278,6 +278,7 @@ def prepare_environment(environment: MutableMapping[str, str]) -> None:
     # NVIDIA's containers make every float32 product a TF32 one, whose rounding would fail the check of the merge.
     for name in ("TORCH_ALLOW_TF32_CUBLAS_OVERRIDE", "NVIDIA_TF32_OVERRIDE"):
         environment.pop(name, None)
+    environment.pop("ACCELERATE_MIXED_PRECISION", None)  # it would switch autocast on, whatever the settings say
     environment["HF_HUB_DISABLE_TELEMETRY"] = "1"  # TRL would report the model's architecture and the GPU
 
 
@@ -294,6 +295,7 @@ def show_one_gpu(environment: MutableMapping[str, str]) -> None:
 TRAINING_STAGE = "training"  # the only stage whose memory use depends on the batch size
 ADAPTER = "adapter"
 FINAL_MODEL = "final_model"
+JOB_FILE = "job.json"
 FIGURES = "training.json"  # holds the `TrainFigures`
 
 
