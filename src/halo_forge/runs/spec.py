@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Mapping, Sequence
-from dataclasses import fields
+from dataclasses import fields, replace
 from os.path import expanduser
 from typing import Annotated, Any, Literal, Self
 
@@ -396,3 +396,10 @@ class RunSpec(RunSettings, frozen=True):
 
 class TrainingRunSpec(RunSpec, frozen=True):
     """A run whose samples a model learns from. Its problems get `Problem.for_training`."""
+
+
+class ChatTestSpec(RunSpec, frozen=True):
+    """A test in a training with ``--tries``. Even with one try, a base model gets that training's chat prompts."""
+
+    def sampling_settings(self) -> SamplingSettings:
+        return replace(super().sampling_settings(), needs_chat="--tries")

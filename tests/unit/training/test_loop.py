@@ -173,6 +173,21 @@ def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest
     assert [(spec.agent, spec.max_steps) for spec in specs] == [(True, 4)]
 
 
+@pytest.mark.parametrize(
+    ("tries", "stored", "needs_chat"), [(2, "", "--tries"), (2, "completion", None), (1, "", None)]
+)
+def test_a_test_with_one_try_has_the_chat_prompts_of_a_training_with_more(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, tries: int, stored: str, needs_chat: str | None
+) -> None:
+    specs = executed(monkeypatch, missing=0)
+    if stored:
+        (tmp_path / "x.run.json").write_text(json.dumps({"model": {"name": "base", "prompt_style": stored}}))
+        (tmp_path / "x.samples.jsonl").write_text("{}\n")
+    run = runner(replace(PLAN, settings=RunSettings(tries=tries)), tmp_path)
+    run.sample(PLAN.base, "test", Path("ids"), Sampling(1, 0.0), 7, tmp_path / "x.json", overrides=ONE_TRY)
+    assert [spec.sampling_settings().needs_chat for spec in specs] == [needs_chat]
+
+
 def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Not that of its directory, which may be a hash; a run that was begun under another name goes on with it."""
     specs = executed(monkeypatch, missing=1)
