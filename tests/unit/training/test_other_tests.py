@@ -121,10 +121,19 @@ def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, 
 def test_an_export_claims_only_the_files_that_it_has_converted(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "a-F16.gguf", tmp_path / "mmproj-F16.gguf"
     identity = {"model_sha256": "1", "config_sha256": "2", "quantization": "F16"}
-    model._claim_folder(tmp_path, identity, model._outputs(tmp_path, ours), fresh=False)
+    model._claim_folder(tmp_path, identity, ours, fresh=False)
     ours.write_bytes(b"GGUF")
     theirs.write_bytes(b"GGUF")
     assert {output.path for output in model._outputs(tmp_path, None)} & {ours, theirs} == {ours}
+
+
+def test_a_fresh_export_does_not_claim_the_name_that_it_has_set_aside(tmp_path: Path) -> None:
+    (folder := tmp_path / "out").mkdir()
+    identity = {"model_sha256": "1", "config_sha256": "2", "quantization": "F16"}
+    (folder / "export.json").write_text(json.dumps(identity | {"files": ["a-Q8_0.gguf"]}))
+    (folder / "a-Q8_0.gguf").write_bytes(b"GGUF")
+    model._claim_folder(folder, identity, folder / "a-F16.gguf", fresh=True)
+    assert json.loads((folder / "export.json").read_text())["files"] == ["a-F16.gguf"]
 
 
 def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:
@@ -211,7 +220,7 @@ def test_a_failed_model_export_does_not_block_its_folder(tmp_path: Path) -> None
     def claim(**more: str) -> None:
         identity = {"model_sha256": "a", "config_sha256": "b", "quantization": "IQ1_S", **more}
         try:
-            model._claim_folder(tmp_path, identity, model._outputs(tmp_path, gguf), fresh=False)
+            model._claim_folder(tmp_path, identity, gguf, fresh=False)
         finally:
             (tmp_path / "run.lock").unlink()  # the lock lasts as long as this process
 

@@ -135,13 +135,14 @@ def export_model(
         sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
         tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
         identity = _identity(spec, weights, quantization)
-    outputs = _outputs(folder, gguf if spec.gguf is None else None)
+    target = gguf if spec.gguf is None else None
+    outputs = _outputs(folder, target)
     if spec.gguf is not None and any(os.path.realpath(output.path) == os.path.realpath(gguf) for output in outputs):
         advice = "repeat the command that made it, without --gguf, or choose another --output"
         raise UserError(f"--gguf {gguf} is the file of the export in {folder}; to check it, {advice}")
     check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
     declare(reads=[*weights.directories, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
-    _claim_folder(folder, identity, outputs, fresh=spec.fresh)
+    _claim_folder(folder, identity, target, fresh=spec.fresh)
     if needs_conversion:
         write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))
     with waiting(listener, "comparing the chat template and the end tokens"):
@@ -219,19 +220,20 @@ def _whole_folder(folder: Path) -> Output:
     return Output(folder, lambda _: (folder / _RECORD).exists() or os.listdir(folder) == only_lock, is_folder=True)
 
 
-def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
-    """Lock the folder for this export. Its `outputs` are set aside if `fresh`, or have to be of the same export."""
+def _claim_folder(folder: Path, identity: JSONObject, gguf: Path | None, *, fresh: bool) -> None:
+    """Lock the folder for this export. Its `_outputs` are set aside if `fresh`, or have to be of the same export."""
     check_writable(folder, f"--output {folder}")
-    record = folder / _RECORD
     declare(reads=[], writes=[_whole_folder(folder)])
     done_marker.lock_directory(folder)
-    set_aside_from(folder, outputs if fresh else [])
+    if fresh:
+        set_aside_from(folder, _outputs(folder, gguf))
+    record, *outputs = _outputs(folder, gguf)
     # A failed export leaves only its record, which must not stop the corrected command.
-    has_export = any(output.is_ours() for output in outputs if output.path != record)
+    has_export = any(output.is_ours() for output in outputs)
     files = {_FILES: [output.path.name for output in outputs if output.path.suffix == ".gguf"]}
-    if has_export and (changes := differences(read_document(record) | files, identity | files)):
+    if has_export and (changes := differences(read_document(record.path) | files, identity | files)):
         raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
-    write_file(record, encode_document(identity | files))
+    write_file(record.path, encode_document(identity | files))
 
 
 def _write_modelfile(
