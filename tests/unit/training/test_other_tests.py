@@ -11,13 +11,14 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.errors import UserError
+from halo_forge.models.directories import Checkpoint
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
 from halo_forge.training.exporting import data, model, sources
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.model import ExportCheck
-from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.exporting.spec import ExportSpec, ModelExportSpec
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.types import Language, Problem
@@ -134,6 +135,25 @@ def test_a_fresh_export_does_not_claim_the_name_that_it_has_set_aside(tmp_path: 
     (folder / "a-Q8_0.gguf").write_bytes(b"GGUF")
     model._claim_folder(folder, identity, folder / "a-F16.gguf", fresh=True)
     assert json.loads((folder / "export.json").read_text())["files"] == ["a-F16.gguf"]
+
+
+def test_a_changed_named_template_makes_another_export(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.training.done_marker.lock_directory", lambda folder: folder.mkdir(exist_ok=True))
+    (template := tmp_path / "additional_chat_templates/tool_use.jinja").parent.mkdir()
+    (tmp_path / "model.safetensors").touch()
+    gguf = tmp_path / "out/m-F16.gguf"
+
+    def claim(text: str, without: str = "") -> None:
+        template.write_text(text)
+        identity = model._identity(ModelExportSpec(model=tmp_path), Checkpoint(tmp_path), "F16")
+        identity.pop(without, None)
+        model._claim_folder(gguf.parent, identity, gguf, fresh=False)
+
+    claim("old", without="templates_sha256")  # as an earlier version
+    gguf.write_bytes(b"GGUF")
+    claim("old")
+    with pytest.raises(UserError, match=r"holds another export .*tool_use"):
+        claim("newer")
 
 
 def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:

@@ -56,6 +56,7 @@ _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
 _MAX_OLLAMA_NAME = 80
 _FILES = "files"  # the record's key for the names of the converted files
+_TEMPLATES = "templates_sha256"  # and for the hashes of the named chat templates
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +197,8 @@ def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> 
     if spec.gguf is not None:
         return model | {"gguf_sha256": sha256_of(Path(spec.gguf))}
     imatrix = {} if spec.imatrix is None else {"imatrix_sha256": file_sha256(Path(spec.imatrix))}
-    return model | {"quantization": quantization, **imatrix}
+    templates = {file.stem: file_sha256(file) for file in weights.tokenizer.glob("additional_chat_templates/*.jinja")}
+    return model | {"quantization": quantization, **imatrix, _TEMPLATES: templates}
 
 
 def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
@@ -231,7 +233,8 @@ def _claim_folder(folder: Path, identity: JSONObject, gguf: Path | None, *, fres
     # A failed export leaves only its record, which must not stop the corrected command.
     has_export = any(output.is_ours() for output in outputs)
     files = {_FILES: [output.path.name for output in outputs if output.path.suffix == ".gguf"]}
-    if has_export and (changes := differences(read_document(record.path) | files, identity | files)):
+    assumed = {_TEMPLATES: identity[_TEMPLATES]} if _TEMPLATES in identity else {}  # older records lack them
+    if has_export and (changes := differences(assumed | read_document(record.path) | files, identity | files)):
         raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
     write_file(record.path, encode_document(identity | files))
 
