@@ -11,6 +11,7 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.errors import UserError
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import Checkpoint
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
@@ -117,6 +118,11 @@ def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_
 def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, object], says: str) -> None:
     with pytest.raises(UserError, match=says):
         ExportCheck.of("demo", {"margin": 5, **options})
+
+
+def test_a_checks_tries_and_prompt_revision_stay_out_of_the_modelfile() -> None:
+    check = ExportCheck.of("demo", {"margin": 50, "tries": 2, "prompt_revision": 1, "temperature": 0.2})
+    assert check.modelfile_settings() == SamplingSettings(temperature=0.2)
 
 
 def test_an_export_claims_only_the_files_that_it_has_converted(tmp_path: Path) -> None:

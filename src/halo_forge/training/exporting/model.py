@@ -50,6 +50,7 @@ from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note, ignore, waiting
+from halo_forge.version import PROMPT_REVISION
 
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
@@ -78,6 +79,11 @@ class ExportCheck:
         declare(reads=[prompts], writes=[page_output(settings.html, _CHECK)])
         check_size(problem_set, settings)
         return cls(prompts, settings)
+
+    def modelfile_settings(self) -> SamplingSettings:
+        """The sampling settings, without those that add end tokens, or would give a base model chat prompts."""
+        sampling = self.settings.sampling_settings()
+        return replace(sampling, fim_template=None, tries=None, prompt_revision=PROMPT_REVISION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +139,7 @@ def export_model(
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         if needs_conversion:  # before an adapter is merged, or an earlier export is set aside
             check_writer(weights, tools)
-        sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
-        tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
+        tokenizer = load_tokenizer(weights.path, SamplingSettings() if check is None else check.modelfile_settings())
         identity = _identity(spec, weights, quantization)
     target = gguf if spec.gguf is None else None
     outputs = _outputs(folder, target)
