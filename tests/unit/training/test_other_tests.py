@@ -99,6 +99,9 @@ def test_an_export_knows_the_problems_that_a_training_tested(
         ("mbpp:train", "mbpp-train", "Mbpp/601", 0),
         ("mbpp-train.jsonl", "mbpp-train", "Mbpp/601", 0),
         ("apps:test", "apps-test", "a", 1),
+        ("polyglot:go", "polyglot-go", "a", 1),
+        ("./polyglot-benchmark", "polyglot-benchmark", "a", 1),
+        ("polyglot-practice.jsonl", "polyglot-practice", "a", 0),
     ],
 )
 def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_id: str, count: int) -> None:

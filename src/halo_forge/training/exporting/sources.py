@@ -20,6 +20,7 @@ from halo_forge.errors import ProblemFileError, ResultFileError, UserError, conv
 from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_problems, long_context, mbxp, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.exercism.tracks import TRACKS
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
@@ -45,6 +46,7 @@ _ADVICE = "give the --prompts that it was measured on, as a path or a name"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
+_POLYGLOT_NAME = re.compile(rf"{polyglot.NAME}([-_](benchmark.*|{'|'.join(TRACKS)}))?")  # also its clone's folder
 _Read = Callable[[str], ProblemSet]  # loads at least the needed problems of a set
 
 
@@ -217,7 +219,7 @@ def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | No
 def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
     """Whether a whole set is a benchmark, or the split ``test`` of a data set on the hub."""
     benchmarks = map(_name_of_known_set, (humaneval.NAME, *mbxp.TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
-    if problem_set.name in benchmarks or problem_set.name.startswith(polyglot.NAME):  # or a copy of that name
+    if problem_set.name in benchmarks or _POLYGLOT_NAME.fullmatch(problem_set.name):  # or a copy of that name
         return True
     if prompts in TRAINING_SETS or prompts.endswith(":test"):
         return True
