@@ -374,6 +374,7 @@ def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLin
         (("run.json", "-o", "run.samples.jsonl", "--overwrite"), "a name that runs keep for their own files"),
         (("run.json", "-o", "mine.jsonl", "--overwrite"), "which is an input"),
         (("run.json", "-o", "x.jsonl", "-p", "changed.jsonl"), "different problems under the id 'add'"),
+        (("run.json", "-o", "x.jsonl", "-p", "changed.jsonl"), "or repeat its run with these"),
         (("run.json", "-o", "x.jsonl", "--limit", "1"), "--limit does not apply"),
         (("composed", "-o", "x.jsonl"), "composed is a problem set"),
         (("mine.jsonl", "-o", "x.jsonl"), "mine.jsonl is a problem set"),

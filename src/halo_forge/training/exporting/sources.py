@@ -42,7 +42,6 @@ from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
 from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
-_ADVICE = "give the --prompts that it was measured on, as a path or a name"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
@@ -143,7 +142,8 @@ def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, 
                 failure = failure or error
         else:
             return exportable_problems(prompts, problem_set, Path(result.path), spec, listener)
-    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {_ADVICE}")
+    advice = "give the --prompts that it was measured on, as a path or a name"
+    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {advice}")
 
 
 def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) -> ProblemSet:
@@ -154,7 +154,9 @@ def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) ->
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash != problem.hash:
-            raise UserError(f"{path} and {prompts} have different problems under the id {quote(problem.id)}; {_ADVICE}")
+            # An earlier version may have read the same file differently.
+            what = f"{path} and {prompts} have different problems under the id {quote(problem.id)}"
+            raise UserError(f"{what}; give the --prompts that it was measured on, or repeat its run with these")
     return problem_set
 
 
