@@ -226,6 +226,14 @@ def test_an_export_searches_the_parent_of_a_folder_above(tmp_path: Path, monkeyp
     assert list(sources._files_named("mine", Path("../run.json"))) == ["./../../mine.jsonl"]
 
 
+def test_an_export_searches_beside_the_target_of_a_link(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "links/new").mkdir(parents=True)
+    (tmp_path / "mine.jsonl").touch()
+    monkeypatch.chdir(tmp_path / "links/new")
+    Path("latest.json").symlink_to(tmp_path / "results/run.json")
+    assert list(sources._files_named("mine", Path("latest.json"))) == ["./../../mine.jsonl"]
+
+
 def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:
     def first_candidate(prompts: str, **problems: str) -> str:
         measured = result(str(tmp_path / "run"), [(1, 1)], {"prompts": prompts, "problems": problems})
