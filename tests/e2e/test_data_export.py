@@ -210,6 +210,9 @@ def test_a_problem_without_any_verdict_is_not_judged_or_not_selected(halo: Comma
     (halo.directory / "ids.txt").write_text("add\n")
     assert exported(halo, "sft.jsonl", "scored.json", "--only", "ids.txt")["dropped"] == {}
 
+    (halo.directory / "ids.txt").write_text("add\nBAD\n")
+    assert exported(halo, "sft.jsonl", "scored.json", "--only", "ids.txt")["dropped"] == {"not judged": 1}
+
 
 def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine, tmp_path: Path) -> None:
     spec = ExportSpec(sources=[ran.directory / "run.json"], output=tmp_path / "x.jsonl", format="kto")

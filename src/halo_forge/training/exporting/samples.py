@@ -112,7 +112,7 @@ class SampleIndex:
             stop_if_cancelled(cancel)
             sample = replace(judged.sample, token_ids=None)
             name = sample.problem_id
-            if name not in problems and (name in counts or self._spec.only is not None):
+            if name not in problems and (name in counts or (source.only and not source.only.matches(name))):
                 continue  # its problem is not selected
             if is_resumed and attempt == 1 and scope.has(sample.key) and verdicts[name] == counts[name].n:
                 newer.add(sample.key)

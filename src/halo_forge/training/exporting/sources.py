@@ -51,10 +51,11 @@ _Read = Callable[[str], ProblemSet]  # loads at least the needed problems of a s
 
 @dataclass(frozen=True, slots=True)
 class ResultSource:
-    """A result, and those of its problems that are exported."""
+    """A result, and those of its problems that are exported. `only` has the ids of ``--only``, if that is given."""
 
     result: Result
     problem_set: ProblemSet
+    only: IdIndex | None
 
 
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
@@ -73,6 +74,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         if ambiguous_id := next((name for name in only if len(index.matches(name)) > 1), None):
             raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
+    selected = None if only is None else IdIndex({*only, *chosen}, earlier={})  # also problems without a verdict
     sources = []
     load_once = cache(load)  # --prompts may be a pipe, so it is read for all results at once
     for result in results:
@@ -82,7 +84,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
             listener(Note(f"warning: tries that are missing from {quote_path(str(files.tries))} are not exported"))
         if ids:
             read = partial(load_once, selection=Selection(needed=frozenset(ids if spec.prompts is None else chosen)))
-            sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener)))
+            sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener), selected))
     if not sources:
         what = "a judged sample" if only is None else f"a judged problem of --only {spec.only}"
         raise UserError(f"found no result with {what}, so there is nothing to export")
