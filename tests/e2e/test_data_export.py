@@ -96,6 +96,14 @@ def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: Comman
     assert repair["completion"] == [{"role": "assistant", "content": NEGATED}]
 
 
+def test_a_repair_that_is_dropped_adds_no_columns(ran: CommandLine) -> None:
+    (ran.directory / "add.txt").write_text("add\n")
+    ran.write("again.jsonl", *({"problem_id": "add", "text": text} for text in (RIGHT, WRONG)), SCRIPT[0] | {"try": 2})
+    ran(*RUN[:3], "scripted:again.jsonl", *RUN[4:-1], "2", "--only", "add.txt", "--tries", "2", "-o", "again.json")
+    assert exported(ran, "once.jsonl", "again.json")["dropped"] == {"failed": 1, "the same program as another one": 1}
+    assert [list(row) for row in ran.lines("once.jsonl")] == [["messages", "problem_id"]]
+
+
 def test_a_repair_that_only_breaks_lines_is_no_duplicate_of_its_failed_try(ran: CommandLine) -> None:
     broken, fixed = "```bash\nif true; then cat fi\n```", "```bash\nif true; then cat\nfi\n```"
     ran.write("bash.jsonl", ECHO | {"language": "bash"})
@@ -220,7 +228,7 @@ def test_all_tries_of_a_problem_that_is_not_allowed_are_dropped(ran: CommandLine
     (add, neg), dropped = source.problem_set.problems, Counter[str]()
     with open_index(tmp_path / "samples.sqlite", spec, dropped) as index:
         index.add(source, {add.hash}, threading.Event())
-        assert (index.select(neg), dropped["of a problem whose pass can be forged"]) == ([], 10)
+        assert (index.selected(neg), dropped["of a problem whose pass can be forged"]) == ([], 10)
 
 
 def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:

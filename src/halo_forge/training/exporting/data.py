@@ -76,6 +76,9 @@ def _rows_of_results(
     with open_index(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
+        for problem in problems:  # all of them now, because the columns of the first row depend on the last
+            stop_if_cancelled(cancel)
+            index.select(problem)
         if index.without_finish_reason:
             what = "the results do not say whether the answer was cut off; they count as complete"
             listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
@@ -84,7 +87,7 @@ def _rows_of_results(
             why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
             listener(Note(f"warning: {what} without the requests, so {why}"))
         for problem in problems:
-            answers = index.select(problem)
+            answers = index.selected(problem)
             if spec.format == "sft":
                 yield from rows.sft(answers, has_context=index.has_context, has_tools=index.has_tools)
             elif spec.format == "pairs":

@@ -32,7 +32,7 @@ from halo_forge.training.examples import split_thinking
 from halo_forge.training.exporting.sources import ResultSource, is_of_a_cycle
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
-from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, SampleKey, Turn
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, SampleKey
 from halo_forge.types.episode import Ending
 from halo_forge.version import PROMPT_REVISION
 
@@ -43,10 +43,9 @@ CREATE TABLE samples (problem TEXT, result INT, sample TEXT, try INT, rank BLOB,
 CREATE INDEX in_order ON samples (problem, failed, try, rank);
 CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
-# Accepted samples come first, so that none is dropped as the duplicate of a failed one.
-_SAMPLES_SQL = (
-    "SELECT result, sample, try, rank, data FROM samples WHERE problem = ? AND usable ORDER BY failed, try, rank"
-)
+_USABLE_SQL = "SELECT rowid, result, sample, try FROM samples WHERE problem = ? AND usable"
+_ACCEPTED_FIRST = f"{_USABLE_SQL} ORDER BY failed, try, rank"  # so that none is the duplicate of a failed one
+_FIRST_TRIES_FIRST = f"{_USABLE_SQL} ORDER BY try, rank"
 _TRIES_SQL = "SELECT try, data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try <= ? ORDER BY try"
 
 
@@ -70,10 +69,10 @@ class SampleIndex:
     """The samples of some results, on disk and sorted by problem. Those that it leaves out are counted in `dropped`.
 
     Attributes:
-        without_finish_reason: the number of usable samples with an unknown finish reason, such as imported ones.
-        has_tools: whether a usable episode has tools.
-        has_context: whether a usable sample has replies that are not to be learned.
-        without_requests: the number of usable episodes of agent programs that an earlier version stored.
+        without_finish_reason: the number of selected samples with an unknown finish reason, such as imported ones.
+        has_tools: whether a selected episode has tools.
+        has_context: whether a selected sample has replies that are not to be learned.
+        without_requests: the number of selected episodes of agent programs that an earlier version stored.
     """
 
     _database: sqlite3.Connection
@@ -129,9 +128,7 @@ class SampleIndex:
                 continue
 
             reason = _why_unusable(problem, judged, attempt, self._spec.format)
-            if reason is None:
-                self._describe(sample, attempt)
-            else:
+            if reason is not None:
                 self._dropped[str(reason)] += 1  # but it is stored, because a later try has it in its prompt
             # The result's number stands in for the cycle, so that samples of different results get different ranks.
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
@@ -144,10 +141,11 @@ class SampleIndex:
         if any((verdicts[name], passes[name]) != (counts[name].n, counts[name].c) for name in problems):
             raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
 
-    def _describe(self, sample: Sample, attempt: int) -> None:
-        """Update the attributes with a usable sample."""
+    def _describe(self, answer: SelectedSample) -> None:
+        """Update the attributes with a selected sample."""
+        sample = answer.sample
         self.without_finish_reason += sample.finish_reason is FinishReason.UNKNOWN
-        self.has_context |= attempt > 1
+        self.has_context |= bool(answer.problem.history)
         if sample.episode is None:
             return
         self.without_requests += sample.episode.lacks_requests
@@ -156,26 +154,29 @@ class SampleIndex:
             context = conversation.messages[: conversation.answers[0]]  # it may have a program's few-shot example
             self.has_context |= any(message["role"] == "assistant" for message in context)
 
-    def select(self, problem: Problem) -> list[SelectedSample]:
-        """At most ``--per-problem`` accepted answers to a problem, and as many failed ones. First tries come first."""
-        duplicates = DuplicateFilter(self._spec.per_problem)
-        kept = {}
-        for result, index, attempt, rank, data in self._database.execute(_SAMPLES_SQL, [problem.hash]):
-            judged: JudgedSample = pickle.loads(data)
-            sample, passed = judged.sample, judged.verdict.passed
-            prompted_problem = problem.in_try(self._history(problem, result, index, attempt))
-            reason = duplicates.drops(problem.id, _program_digest(prompted_problem, sample), group=passed)
-            if reason is None:
-                kept[attempt, rank] = SelectedSample(prompted_problem, sample, passed, self._prompting[result])
+    def select(self, problem: Problem) -> None:
+        """Keep at most ``--per-problem`` distinct accepted answers to a problem, and as many failed ones."""
+        duplicates, surplus = DuplicateFilter(self._spec.per_problem), []
+        for row, answer in self._usable(problem, _ACCEPTED_FIRST):
+            digest = _program_digest(answer.problem, answer.sample)
+            if (reason := duplicates.drops(problem.id, digest, group=answer.passed)) is None:
+                self._describe(answer)
             else:
                 self._dropped[str(reason)] += 1
-        return [kept[place] for place in sorted(kept)]
+                surplus.append([row])
+        self._database.executemany("UPDATE samples SET usable = 0 WHERE rowid = ?", surplus)
 
-    def _history(self, problem: Problem, result: int, index: str, attempt: int) -> tuple[Turn, ...]:
-        """A sample's tries before the one with the number `attempt`."""
-        rows = self._database.execute(_TRIES_SQL, [problem.hash, result, index, attempt])
-        *_, (history, _) = with_histories((number, pickle.loads(data)) for number, data in rows)
-        return history
+    def selected(self, problem: Problem) -> list[SelectedSample]:
+        """The answers that `select` has kept. First tries come first."""
+        return [answer for _, answer in self._usable(problem, _FIRST_TRIES_FIRST)]
+
+    def _usable(self, problem: Problem, query: str) -> Iterator[tuple[int, SelectedSample]]:
+        """The usable answers to a problem, each with the id of its row."""
+        for row, result, index, attempt in self._database.execute(query, [problem.hash]):
+            tries = self._database.execute(_TRIES_SQL, [problem.hash, result, index, attempt])
+            *_, (history, judged) = with_histories((number, pickle.loads(data)) for number, data in tries)
+            prompting = self._prompting[result]
+            yield row, SelectedSample(problem.in_try(history), judged.sample, judged.verdict.passed, prompting)
 
 
 @contextmanager
