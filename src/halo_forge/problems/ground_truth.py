@@ -6,7 +6,9 @@ to use the keys unchanged, without the heuristics that it applies to the tests o
 
 from __future__ import annotations
 
+import ast
 import json
+import warnings
 from contextlib import suppress
 from dataclasses import asdict, replace
 from pathlib import PurePosixPath
@@ -52,7 +54,7 @@ def ground_truth_of(problem: Problem, limits: Limits) -> str:
     `limits` are the defaults of the problem's set. Raises `NotExpressible` if the problem has no usable tests, or if
     the format has no key for some part of them.
     """
-    if problem.fault is not None:
+    if problem.fault is not None or _has_syntax_error(problem):
         raise NotExpressible("its tests cannot be used")
     if problem.test_style is TestStyle.COMPILE:
         raise NotExpressible("it has no tests")
@@ -65,6 +67,18 @@ def ground_truth_of(problem: Problem, limits: Limits) -> str:
         if _judges_alike(problem, problem_of_keys(keys, Record(1, keys), Source("row", ProblemFileError))):
             return text
     raise NotExpressible("a row has no key for a part of its tests")
+
+
+def _has_syntax_error(problem: Problem) -> bool:
+    """Whether the problem has Python tests that do not parse."""
+    if problem.language is not Language.PYTHON or problem.tests is None:
+        return False
+    try:
+        with warnings.catch_warnings(action="ignore"), suppress(RecursionError, MemoryError):
+            ast.parse(problem.tests)
+    except SyntaxError:
+        return True
+    return False
 
 
 def _problem_keys(problem: Problem, limits: Limits) -> JSONObject:

@@ -194,6 +194,12 @@ def test_an_export_does_not_speak_of_the_process_of_a_problem_that_no_row_can_ho
     assert events == []
 
 
+def test_an_export_drops_a_problem_whose_tests_do_not_parse(tmp_path: Path) -> None:
+    (file := tmp_path / "mine.jsonl").write_text(json.dumps({"prompt": "Write one().", "tests": "assert one(("}))
+    spec = ExportSpec(sources=[file], format="grpo", output=tmp_path / "x.jsonl")
+    assert export_data(spec, ignore, threading.Event()).dropped == {"its tests cannot be used": 1}
+
+
 def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -> None:
     counts = {name: {"n": 1, "c": 1} for name in ("a/1", "b/1")}
     (tmp_path / "run.json").write_text(changed(result("run", [(1, 1)] * 2), problems=counts).model_dump_json())
