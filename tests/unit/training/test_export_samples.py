@@ -191,6 +191,14 @@ def test_a_completion_loses_the_text_that_the_judge_left_out(
     assert program == f"```{language.value}\n{prompt}{body}\n}}\n{helper}\n```"
 
 
+@pytest.mark.parametrize(("tests", "kept"), [("one();", ""), ("const one = require('./solution');", "\nf(one(")])
+def test_a_whole_javascript_function_loses_the_examples_that_the_judge_left_out(tests: str, kept: str) -> None:
+    problem = Problem("p", "// One.\n", Language.JAVASCRIPT, tests=tests, entry_point="one", prompt_is_code=True)
+    function = "function one() { return 1; }"
+    program = written(problem, f"{function}\nf(one(", SampleForm.COMPLETION)
+    assert program == f"```javascript\n// One.\n{function}{kept}\n```"
+
+
 def test_a_php_completion_loses_the_closing_tag_that_the_judge_ignored() -> None:
     problem = Problem("p", "<?php\nfunction one() {\n", Language.PHP, tests="}\n", prompt_is_code=True)
     assert (

@@ -26,7 +26,8 @@ from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
 from halo_forge.verifiers.joining import ProgramParts, braces
-from halo_forge.verifiers.languages import bash, php
+from halo_forge.verifiers.joining.modules import link_modules
+from halo_forge.verifiers.languages import bash, javascript, php
 
 _LEXERS = {
     Language.C: braces.C_FAMILY,
@@ -137,7 +138,7 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
 
 
 def _completed_program(problem: Problem, completion: str) -> str:
-    """The program that the judge makes of a completion, without the tests. Outside a function, nothing is cut."""
+    """The program that the judge makes of a completion, without the tests."""
     code = trim_completion(problem, without_special_tokens(completion, problem.language))
     if problem.tests is None:
         return problem.program_of(code)
@@ -156,6 +157,9 @@ def _completed_program(problem: Problem, completion: str) -> str:
         return bash.complete_function(parts)
     lexer = _LEXERS[problem.language]
     if (opened_by_prompt := lexer.depth(problem.prompt)) <= 0:
+        # The judge drops the examples in JavaScript, unless the tests import the answer.
+        if lexer is braces.JAVASCRIPT and link_modules(parts.prompt_and_answer, parts.tests, parts) is None:
+            return javascript.answer_and_tests(parts)[0].rstrip()
         return problem.program_of(code)
     function, class_ends = parts.complete_function(lexer)
     is_closed = lexer.depth(function) < opened_by_prompt  # otherwise the end of its class would seem to close it
