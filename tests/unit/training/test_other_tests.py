@@ -11,13 +11,15 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.errors import UserError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.directories import Checkpoint
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.training import plan, summary
 from halo_forge.training.exporting import data, model, sources
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.model import ExportCheck
-from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.exporting.spec import ExportSpec, ModelExportSpec
 from halo_forge.training.further_tests import other_tests
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.types import Language, Problem
@@ -97,6 +99,9 @@ def test_an_export_knows_the_problems_that_a_training_tested(
         ("mbpp:train", "mbpp-train", "Mbpp/601", 0),
         ("mbpp-train.jsonl", "mbpp-train", "Mbpp/601", 0),
         ("apps:test", "apps-test", "a", 1),
+        ("polyglot:go", "polyglot-go", "a", 1),
+        ("./polyglot-benchmark", "polyglot-benchmark", "a", 1),
+        ("polyglot-practice.jsonl", "polyglot-practice", "a", 0),
     ],
 )
 def test_an_export_tells_test_sets_from_others(prompts: str, name: str, problem_id: str, count: int) -> None:
@@ -118,13 +123,46 @@ def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, 
         ExportCheck.of("demo", {"margin": 5, **options})
 
 
+def test_a_checks_tries_and_prompt_revision_stay_out_of_the_modelfile() -> None:
+    check = ExportCheck.of("demo", {"margin": 50, "tries": 2, "prompt_revision": 1, "temperature": 0.2})
+    assert check.modelfile_settings() == SamplingSettings(temperature=0.2)
+
+
 def test_an_export_claims_only_the_files_that_it_has_converted(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "a-F16.gguf", tmp_path / "mmproj-F16.gguf"
     identity = {"model_sha256": "1", "config_sha256": "2", "quantization": "F16"}
-    model._claim_folder(tmp_path, identity, model._outputs(tmp_path, ours), fresh=False)
+    model._claim_folder(tmp_path, identity, ours, fresh=False)
     ours.write_bytes(b"GGUF")
     theirs.write_bytes(b"GGUF")
     assert {output.path for output in model._outputs(tmp_path, None)} & {ours, theirs} == {ours}
+
+
+def test_a_fresh_export_does_not_claim_the_name_that_it_has_set_aside(tmp_path: Path) -> None:
+    (folder := tmp_path / "out").mkdir()
+    identity = {"model_sha256": "1", "config_sha256": "2", "quantization": "F16"}
+    (folder / "export.json").write_text(json.dumps(identity | {"files": ["a-Q8_0.gguf"]}))
+    (folder / "a-Q8_0.gguf").write_bytes(b"GGUF")
+    model._claim_folder(folder, identity, folder / "a-F16.gguf", fresh=True)
+    assert json.loads((folder / "export.json").read_text())["files"] == ["a-F16.gguf"]
+
+
+def test_a_changed_named_template_makes_another_export(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.training.done_marker.lock_directory", lambda folder: folder.mkdir(exist_ok=True))
+    (template := tmp_path / "additional_chat_templates/tool_use.jinja").parent.mkdir()
+    (tmp_path / "model.safetensors").touch()
+    gguf = tmp_path / "out/m-F16.gguf"
+
+    def claim(text: str, without: str = "") -> None:
+        template.write_text(text)
+        identity = model._identity(ModelExportSpec(model=tmp_path), Checkpoint(tmp_path), "F16")
+        identity.pop(without, None)
+        model._claim_folder(gguf.parent, identity, gguf, fresh=False)
+
+    claim("old", without="templates_sha256")  # as an earlier version
+    gguf.write_bytes(b"GGUF")
+    claim("old")
+    with pytest.raises(UserError, match=r"holds another export .*tool_use"):
+        claim("newer")
 
 
 def test_an_export_takes_a_result_of_any_name(tmp_path: Path) -> None:
@@ -154,6 +192,12 @@ def test_an_export_does_not_speak_of_the_process_of_a_problem_that_no_row_can_ho
     spec, events = ExportSpec(sources=["mine"], format="grpo", output=tmp_path / "x.jsonl"), list[object]()
     assert export_data(spec, events.append, threading.Event()).dropped == {"its tests cannot be used": 1}
     assert events == []
+
+
+def test_an_export_drops_a_problem_whose_tests_do_not_parse(tmp_path: Path) -> None:
+    (file := tmp_path / "mine.jsonl").write_text(json.dumps({"prompt": "Write one().", "tests": "assert one(("}))
+    spec = ExportSpec(sources=[file], format="grpo", output=tmp_path / "x.jsonl")
+    assert export_data(spec, ignore, threading.Event()).dropped == {"its tests cannot be used": 1}
 
 
 def test_an_export_refuses_an_id_that_matches_several_problems(tmp_path: Path) -> None:
@@ -188,6 +232,14 @@ def test_an_export_searches_the_parent_of_a_folder_above(tmp_path: Path, monkeyp
     assert list(sources._files_named("mine", Path("../run.json"))) == ["./../../mine.jsonl"]
 
 
+def test_an_export_searches_beside_the_target_of_a_link(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "links/new").mkdir(parents=True)
+    (tmp_path / "mine.jsonl").touch()
+    monkeypatch.chdir(tmp_path / "links/new")
+    Path("latest.json").symlink_to(tmp_path / "results/run.json")
+    assert list(sources._files_named("mine", Path("latest.json"))) == ["./../../mine.jsonl"]
+
+
 def test_an_export_tries_the_recorded_prompts_first(tmp_path: Path) -> None:
     def first_candidate(prompts: str, **problems: str) -> str:
         measured = result(str(tmp_path / "run"), [(1, 1)], {"prompts": prompts, "problems": problems})
@@ -211,7 +263,7 @@ def test_a_failed_model_export_does_not_block_its_folder(tmp_path: Path) -> None
     def claim(**more: str) -> None:
         identity = {"model_sha256": "a", "config_sha256": "b", "quantization": "IQ1_S", **more}
         try:
-            model._claim_folder(tmp_path, identity, model._outputs(tmp_path, gguf), fresh=False)
+            model._claim_folder(tmp_path, identity, gguf, fresh=False)
         finally:
             (tmp_path / "run.lock").unlink()  # the lock lasts as long as this process
 

@@ -50,12 +50,14 @@ from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note, ignore, waiting
+from halo_forge.version import PROMPT_REVISION
 
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
 _MAX_OLLAMA_NAME = 80
 _FILES = "files"  # the record's key for the names of the converted files
+_TEMPLATES = "templates_sha256"  # and for the hashes of the named chat templates
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,11 @@ class ExportCheck:
         declare(reads=[prompts], writes=[page_output(settings.html, _CHECK)])
         check_size(problem_set, settings)
         return cls(prompts, settings)
+
+    def modelfile_settings(self) -> SamplingSettings:
+        """The sampling settings, without those that add end tokens, or would give a base model chat prompts."""
+        sampling = self.settings.sampling_settings()
+        return replace(sampling, fim_template=None, tries=None, prompt_revision=PROMPT_REVISION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,16 +139,16 @@ def export_model(
         weights = resolve(source.path or hub.fetch(str(source.hub_id)))
         if needs_conversion:  # before an adapter is merged, or an earlier export is set aside
             check_writer(weights, tools)
-        sampling = SamplingSettings() if check is None else check.settings.sampling_settings()
-        tokenizer = load_tokenizer(weights.path, replace(sampling, fim_template=None))  # that adds end tokens
+        tokenizer = load_tokenizer(weights.path, SamplingSettings() if check is None else check.modelfile_settings())
         identity = _identity(spec, weights, quantization)
-    outputs = _outputs(folder, gguf if spec.gguf is None else None)
+    target = gguf if spec.gguf is None else None
+    outputs = _outputs(folder, target)
     if spec.gguf is not None and any(os.path.realpath(output.path) == os.path.realpath(gguf) for output in outputs):
         advice = "repeat the command that made it, without --gguf, or choose another --output"
         raise UserError(f"--gguf {gguf} is the file of the export in {folder}; to check it, {advice}")
     check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
     declare(reads=[*weights.directories, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
-    _claim_folder(folder, identity, outputs, fresh=spec.fresh)
+    _claim_folder(folder, identity, target, fresh=spec.fresh)
     if needs_conversion:
         write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))
     with waiting(listener, "comparing the chat template and the end tokens"):
@@ -195,7 +202,8 @@ def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> 
     if spec.gguf is not None:
         return model | {"gguf_sha256": sha256_of(Path(spec.gguf))}
     imatrix = {} if spec.imatrix is None else {"imatrix_sha256": file_sha256(Path(spec.imatrix))}
-    return model | {"quantization": quantization, **imatrix}
+    templates = {file.stem: file_sha256(file) for file in weights.tokenizer.glob("additional_chat_templates/*.jinja")}
+    return model | {"quantization": quantization, **imatrix, _TEMPLATES: templates}
 
 
 def _outputs(folder: Path, gguf: Path | None) -> list[Output]:
@@ -221,19 +229,21 @@ def _whole_folder(folder: Path) -> Output:
     return Output(folder, lambda _: (folder / _RECORD).exists() or has_only_lock(), is_folder=True)
 
 
-def _claim_folder(folder: Path, identity: JSONObject, outputs: list[Output], *, fresh: bool) -> None:
-    """Lock the folder for this export. Its `outputs` are set aside if `fresh`, or have to be of the same export."""
+def _claim_folder(folder: Path, identity: JSONObject, gguf: Path | None, *, fresh: bool) -> None:
+    """Lock the folder for this export. Its `_outputs` are set aside if `fresh`, or have to be of the same export."""
     check_writable(folder, f"--output {folder}")
-    record = folder / _RECORD
     declare(reads=[], writes=[_whole_folder(folder)])
     done_marker.lock_directory(folder)
-    set_aside_from(folder, outputs if fresh else [])
+    if fresh:
+        set_aside_from(folder, _outputs(folder, gguf))
+    record, *outputs = _outputs(folder, gguf)
     # A failed export leaves only its record, which must not stop the corrected command.
-    has_export = any(output.is_ours() for output in outputs if output.path != record)
+    has_export = any(output.is_ours() for output in outputs)
     files = {_FILES: [output.path.name for output in outputs if output.path.suffix == ".gguf"]}
-    if has_export and (changes := differences(read_document(record) | files, identity | files)):
+    assumed = {_TEMPLATES: identity[_TEMPLATES]} if _TEMPLATES in identity else {}  # older records lack them
+    if has_export and (changes := differences(assumed | read_document(record.path) | files, identity | files)):
         raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
-    write_file(record, encode_document(identity | files))
+    write_file(record.path, encode_document(identity | files))
 
 
 def _write_modelfile(

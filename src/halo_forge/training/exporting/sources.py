@@ -20,6 +20,7 @@ from halo_forge.errors import ProblemFileError, ResultFileError, UserError, conv
 from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_problems, long_context, mbxp, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.exercism.tracks import TRACKS
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
@@ -41,19 +42,20 @@ from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
 from halo_forge.training.plan import CyclePaths, RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
-_ADVICE = "give the --prompts that it was measured on, as a path or a name"
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
+_POLYGLOT_NAME = re.compile(rf"{polyglot.NAME}([-_](benchmark.*|{'|'.join(TRACKS)}))?")  # also its clone's folder
 _Read = Callable[[str], ProblemSet]  # loads at least the needed problems of a set
 
 
 @dataclass(frozen=True, slots=True)
 class ResultSource:
-    """A result, and those of its problems that are exported."""
+    """A result, and those of its problems that are exported. `only` has the ids of ``--only``, if that is given."""
 
     result: Result
     problem_set: ProblemSet
+    only: IdIndex | None
 
 
 def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
@@ -72,6 +74,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         if ambiguous_id := next((name for name in only if len(index.matches(name)) > 1), None):
             raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
+    selected = None if only is None else IdIndex({*only, *chosen}, earlier={})  # also problems without a verdict
     sources = []
     load_once = cache(load)  # --prompts may be a pipe, so it is read for all results at once
     for result in results:
@@ -81,7 +84,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
             listener(Note(f"warning: tries that are missing from {quote_path(str(files.tries))} are not exported"))
         if ids:
             read = partial(load_once, selection=Selection(needed=frozenset(ids if spec.prompts is None else chosen)))
-            sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener)))
+            sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener), selected))
     if not sources:
         what = "a judged sample" if only is None else f"a judged problem of --only {spec.only}"
         raise UserError(f"found no result with {what}, so there is nothing to export")
@@ -141,7 +144,8 @@ def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, 
                 failure = failure or error
         else:
             return exportable_problems(prompts, problem_set, Path(result.path), spec, listener)
-    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {_ADVICE}")
+    advice = "give the --prompts that it was measured on, as a path or a name"
+    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {advice}")
 
 
 def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) -> ProblemSet:
@@ -152,7 +156,9 @@ def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) ->
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash != problem.hash:
-            raise UserError(f"{path} and {prompts} have different problems under the id {quote(problem.id)}; {_ADVICE}")
+            # An earlier version may have read the same file differently.
+            what = f"{path} and {prompts} have different problems under the id {quote(problem.id)}"
+            raise UserError(f"{what}; give the --prompts that it was measured on, or repeat its run with these")
     return problem_set
 
 
@@ -170,8 +176,8 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
 
 def _files_named(name: str, result: Path) -> Iterator[str]:
     """The files and folders that would give a set this name. The set or the result may have moved since the run."""
-    folder = Path(os.path.abspath(result)).parent
-    for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
+    folders = Path(os.path.abspath(result)).parents[:2] + result.resolve().parents[:2]  # it may be a link
+    for top in dict.fromkeys([Path.cwd(), *folders]):
         for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
             has_name = name in (set_name(path.name), set_name(stem(path.name)))
             if has_name and (os.path.isfile(path) or os.path.isdir(path)):
@@ -217,7 +223,7 @@ def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | No
 def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
     """Whether a whole set is a benchmark, or the split ``test`` of a data set on the hub."""
     benchmarks = map(_name_of_known_set, (humaneval.NAME, *mbxp.TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
-    if problem_set.name in benchmarks or problem_set.name.startswith(polyglot.NAME):  # or a copy of that name
+    if problem_set.name in benchmarks or _POLYGLOT_NAME.fullmatch(problem_set.name):  # or a copy of that name
         return True
     if prompts in TRAINING_SETS or prompts.endswith(":test"):
         return True
