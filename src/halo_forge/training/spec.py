@@ -214,7 +214,8 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     def as_agent(self) -> Self:
         self._refuse_single_answer_settings("leave it out, or add --no-agent")
         given_fields = {name: getattr(self, name) for name in self.model_fields_set}
-        return type(self)(**given_fields | {"agent": True})
+        given_fields["agent"] = True
+        return type(self)(**given_fields)
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""

@@ -176,7 +176,7 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
 
 def _files_named(name: str, result: Path) -> Iterator[str]:
     """The files and folders that would give a set this name. The set or the result may have moved since the run."""
-    folders = Path(os.path.abspath(result)).parents[:2] + result.resolve().parents[:2]  # it may be a link
+    folders = (*Path(os.path.abspath(result)).parents[:2], *result.resolve().parents[:2])  # it may be a link
     for top in dict.fromkeys([Path.cwd(), *folders]):
         for path in islice(entries_under(top, skip_unreadable=True, depth=_MAX_DEPTH), _MAX_SEARCHED_ENTRIES):
             has_name = name in (set_name(path.name), set_name(stem(path.name)))
