@@ -394,5 +394,12 @@ class RunSpec(RunSettings, frozen=True):
         return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)] + server_lists
 
 
-class TrainingRunSpec(RunSpec, frozen=True):
+class PhaseSpec(RunSpec, frozen=True):
+    """A phase of a training. Its seed is derived, so it is left out if a teacher's server refuses it."""
+
+    def chosen_sampling(self) -> dict[str, str]:
+        return {name: option for name, option in super().chosen_sampling().items() if name != "seed"}
+
+
+class TrainingRunSpec(PhaseSpec, frozen=True):
     """A run whose samples a model learns from. Its problems get `Problem.for_training`."""

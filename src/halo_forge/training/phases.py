@@ -33,7 +33,7 @@ from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.resume import started_run
-from halo_forge.runs.spec import RunSpec, TrainingRunSpec
+from halo_forge.runs.spec import PhaseSpec, RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
@@ -304,7 +304,7 @@ class PhaseRunner:
         if rejudge := self._needs_rejudging(output):
             output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
-        spec_class = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
+        spec_class = TrainingRunSpec if for_training and not self.allow_in_process else PhaseSpec
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
         is_repeated = is_complete(output, allow_unjudged=True)
 

@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.results.raft_run import Dropped
+from halo_forge.runs.spec import PhaseSpec, TrainingRunSpec
 from halo_forge.training.examples import split_thinking, with_thinking
 from halo_forge.training.select import SelectionRules, select, select_randomly
 from halo_forge.training.spec import RaftSettings
@@ -59,6 +60,12 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     own = {"temperature": 0.8, "max_tokens": 512, "think_budget": 900, "request_field": {"a": 1, "b": 2}}
     assert teacher.settings.given() == {"system_prompt": "Hi", "time_limit": 2, "tries": 2, "concurrency": 2, **own}
     assert teacher.identity() == {"model": "big", **own}
+
+
+@pytest.mark.parametrize("kind", [PhaseSpec, TrainingRunSpec])
+def test_a_teachers_server_need_not_take_the_seed(kind: type[PhaseSpec]) -> None:
+    spec = kind(model="big", prompts="demo", seed=7, top_p=0.5)
+    assert (spec.chosen_sampling(), spec.sampling_settings().seed) == ({"top_p": "--top-p"}, 7)
 
 
 def test_a_callers_enum_is_not_sent_to_the_child_process() -> None:
