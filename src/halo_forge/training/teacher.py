@@ -30,6 +30,7 @@ _START = r"""(?<![\w'"`-])--"""  # not within a path such as models--owner--mode
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
 _VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
 _ADVISED_OPTION = re.compile(rf"{_START}({'|'.join(_KEYS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
+_INHERITED_OPTION = re.compile(rf"{_START}({'|'.join(_SAMPLING).replace('_', '-')})(?![\w-])")
 
 
 def for_teacher(advice: str) -> str:
@@ -37,6 +38,8 @@ def for_teacher(advice: str) -> str:
     advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
     advice = re.sub("add --sampling model .*", "give one with --temperature", advice)
     advice = advice.replace("use --samples", "use --train-samples")
+    if re.search("leave (it )?out", advice) and (inherited := _INHERITED_OPTION.search(advice)):
+        advice += f" (with an empty value: --teacher-option {inherited[1]}=)"
     advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
 

@@ -30,6 +30,11 @@ from support.rafting import candidate
         ("add --sampling model to use the model's own", "give one with --teacher-option temperature"),
         ("leave --engine out", "leave --teacher-option engine out"),
         ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
+        ("leave out --top-p", "leave out --teacher-option top-p (with an empty value: --teacher-option top-p=)"),
+        (
+            "it has no --min-p; leave it out",
+            "it has no --teacher-option min-p; leave it out (with an empty value: --teacher-option min-p=)",
+        ),
         ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
         ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
         ("only with --price-in or", "only with --teacher-option price-in or"),
