@@ -52,9 +52,7 @@ def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextMa
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
     """The teacher's settings by field name, from ``KEY=VALUE`` texts or a mapping. An empty value becomes ``None``."""
     if isinstance(given, Mapping):
-        # The child process that trains may be unable to import the caller's enum.
-        plain = {key: value.value if isinstance(value, Enum) else value for key, value in given.items()}
-        return {_field_name(str(key)): None if value == "" else value for key, value in plain.items()}
+        return {_field_name(str(key)): None if value == "" else value for key, value in _without_enums(given).items()}
     options: dict[str, Any] = {}
     for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")
@@ -63,6 +61,15 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
         name = _field_name(key)
         options[name] = [*(options.get(name) or ()), value] if value and name in _REPEATABLE else (value or None)
     return options
+
+
+def _without_enums(value: Any) -> Any:
+    """The child process that trains may be unable to import the caller's enum."""
+    if isinstance(value, Mapping):
+        return {_without_enums(key): _without_enums(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return list(map(_without_enums, value))
+    return value.value if isinstance(value, Enum) else value
 
 
 def _field_name(key: str) -> str:

@@ -81,6 +81,8 @@ def test_a_callers_enum_is_not_sent_to_the_child_process() -> None:
         "reasoning_effort"
     ]
     assert (type(value), value) == (str, "low")
+    nested = RaftSettings(teacher="big", teacher_option={"request_field": {"levels": [Effort.LOW]}}).teacher_option
+    assert repr(nested) == "{'request_field': {'levels': ['low']}}"
 
 
 @pytest.mark.parametrize("options", [{"top-p": ""}, ["top-p=", "engine-option="]])  # TOML has no None
