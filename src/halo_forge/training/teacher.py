@@ -96,7 +96,7 @@ class Teacher:
             return cls(model, RunSettings(**settings))
 
     def check(self) -> None:
-        """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or sent."""
+        """Raise `ModelError` for an unknown kind of model, or an option that its engine lacks. No model is read."""
         settings = self.settings
         try:
             source = find_model(self.model, settings.engine)
