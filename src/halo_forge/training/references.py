@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.answers.extract import extract_program
+from halo_forge.answers.extract import extract_program, normalize
 from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -31,7 +31,7 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     if program is None or problem.is_tree:
         return None
 
-    program, prompt = program.replace("\r\n", "\n"), problem.prompt.replace("\r\n", "\n")
+    program, prompt = normalize(program), normalize(problem.prompt)
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
     is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(prompt)
     code = program if is_bare else _code_in(problem, program)

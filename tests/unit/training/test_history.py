@@ -228,7 +228,9 @@ def test_a_base_model_learns_the_code_of_a_reference_with_backticks(prompt: str,
 
 
 @pytest.mark.parametrize("prompt", ["def f():\n", "def f():\r\n"])
-@pytest.mark.parametrize("solution", ["def f():\n    return 1\n", "def f():\r\n    return 1\r\n"])
+@pytest.mark.parametrize(
+    "solution", ["def f():\n    return 1\n", "def f():\r\n    return 1\r\n", "\ufeffdef f():\r\n    return 1\r\n"]
+)
 def test_a_reference_may_have_other_line_ends_than_its_prompt(prompt: str, solution: str) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
     answer = as_answer(Problem("p", prompt, Language.PYTHON, solution=solution, prompt_is_code=True), tokenizer)
