@@ -37,7 +37,8 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     code = program if is_bare else _code_in(problem, program)
     is_only_body = code.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
-        text = _in_code_block(problem, program) if code == program else program
+        has_code_block = code != program and ("```" in program or program.lstrip().startswith("~~~"))
+        text = program if has_code_block else _in_code_block(problem, code)
     elif form is SampleForm.COMPLETION and (code.startswith(prompt) or is_only_body):
         text = code.removeprefix(prompt)
     elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block
@@ -48,9 +49,7 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
 
 def _code_in(problem: Problem, text: str) -> str:
-    """The code of a text that has it in a code block; otherwise the text itself."""
-    if "```" not in text and not text.lstrip().startswith("~~~"):  # elsewhere, tildes may underline a title
-        return text
+    """The code that the judge finds in a text. A text that is all code keeps its white space."""
     code = extract_program(problem, Sample(problem.id, 0, text, SampleForm.SOLUTION, FinishReason.STOP))
     return code if isinstance(code, str) and code.split() != text.split() else text
 

@@ -188,6 +188,23 @@ def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, 
     assert answer.text == (f"```python\n{solution}\n```" if is_program else solution).replace("\r", "")
 
 
+@pytest.mark.parametrize(
+    "solution",
+    [
+        "Here it is:\n\n%s\n\nIt returns one.",
+        "<think>Hm.</think>\n%s",
+        "<code>\n%s\n</code>",
+        "So:\n~~~python\n%s\n~~~",
+    ],
+)
+@pytest.mark.parametrize(("style", "text"), [(PromptStyle.CHAT, "```python\n%s\n```"), (PromptStyle.COMPLETION, "%s")])
+def test_the_text_around_a_reference_is_not_learned_as_code(solution: str, style: PromptStyle, text: str) -> None:
+    tokenizer: Any = SimpleNamespace(style=style, settings=None)
+    code = 'def f():\n    """One\n    ~~~\n    """\n    return 1'
+    answer = as_answer(Problem("p", "Write f.", Language.PYTHON, solution=solution % code), tokenizer)
+    assert (answer and answer.text) == text % code
+
+
 @pytest.mark.parametrize("start", ['FENCE = """\n```\n"""\n', "# ```python\n# f()\n# ```\n"])
 def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: str) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
