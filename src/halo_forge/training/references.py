@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_program, normalize
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -55,6 +56,8 @@ def _code_in(problem: Problem, text: str) -> str:
 
 
 def _in_code_block(problem: Problem, program: str) -> str:
+    if str(problem.tests).lstrip().startswith("}"):  # MultiPL-E's tests close the function, but a chat answer is whole
+        program = reclassify_completion(problem, Sample(problem.id, 0, program.rstrip(), SampleForm.COMPLETION)).text
     block = f"```{problem.language.value}\n{program.rstrip()}\n```"
     is_read_in_part = "```" in program and _code_in(problem, block).split() != program.split()
     return code_block(program, problem.language.value) if is_read_in_part else block

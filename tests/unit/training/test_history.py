@@ -205,6 +205,13 @@ def test_the_text_around_a_reference_is_not_learned_as_code(solution: str, style
     assert (answer and answer.text) == text % code
 
 
+def test_a_chat_model_learns_the_closing_brace_that_a_reference_leaves_to_its_tests() -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
+    one = Problem("p", "int f() {\n", Language.CPP, tests="}\nint main() {}", prompt_is_code=True)
+    answer = as_answer(replace(one, solution="    return 1;\n", solution_form=SampleForm.COMPLETION), tokenizer)
+    assert (answer and answer.text) == "```cpp\nint f() {\n    return 1;\n}\n```"
+
+
 @pytest.mark.parametrize("start", ['FENCE = """\n```\n"""\n', "# ```python\n# f()\n# ```\n"])
 def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: str) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
