@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.answers.extract import extract_program, normalize
+from halo_forge.answers.extract import extract_program, normalize, with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
@@ -40,6 +40,8 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     if tokenizer.style is PromptStyle.CHAT:
         has_code_block = code != program and ("```" in program or program.lstrip().startswith("~~~"))
         text = program if has_code_block else _in_code_block(problem, code)
+    elif with_answer_language(problem, Sample(problem.id, 0, program)) is not problem:
+        return None  # the prompt has chosen another language
     elif form is SampleForm.COMPLETION and (code.startswith(prompt) or is_only_body):
         text = code.removeprefix(prompt)
     elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block

@@ -212,6 +212,12 @@ def test_a_chat_model_learns_the_closing_brace_that_a_reference_leaves_to_its_te
     assert (answer and answer.text) == "```cpp\nint f() {\n    return 1;\n}\n```"
 
 
+def test_a_base_model_gets_no_reference_in_another_language_than_its_prompt_has() -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    one = Problem("p", "Do nothing.", Language.PYTHON, solution="```cpp\nint main() {}\n```", any_language=True)
+    assert as_answer(one, tokenizer) is None
+
+
 @pytest.mark.parametrize("start", ['FENCE = """\n```\n"""\n', "# ```python\n# f()\n# ```\n"])
 def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: str) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
