@@ -36,14 +36,15 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
     is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(prompt)
     code = program if is_bare else _code_in(problem, program)
-    is_only_body = code.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
         has_code_block = code != program and ("```" in program or program.lstrip().startswith("~~~"))
         text = program if has_code_block else _in_code_block(problem, code)
     elif with_answer_language(problem, Sample(problem.id, 0, program)) is not problem:
         return None  # the prompt has chosen another language
-    elif form is SampleForm.COMPLETION and (code.startswith(prompt) or is_only_body):
+    elif form is SampleForm.COMPLETION and code.startswith(prompt):
         text = code.removeprefix(prompt)
+    elif form is SampleForm.COMPLETION and code.lstrip("\n").startswith((" ", "\t")):
+        text = _as_continuation(prompt, code)
     elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block
         text = code.rstrip()
     else:
@@ -55,6 +56,13 @@ def _code_in(problem: Problem, text: str) -> str:
     """The code that the judge finds in a text. A text that is all code keeps its white space."""
     code = extract_program(problem, Sample(problem.id, 0, text, SampleForm.SOLUTION, FinishReason.STOP))
     return code if isinstance(code, str) and code.split() != text.split() else text
+
+
+def _as_continuation(prompt: str, body: str) -> str:
+    """A function's body. Its prompt may end before the line break, or after the first line's indentation."""
+    last_line = prompt.rpartition("\n")[2]
+    needs_line_break = last_line.rstrip().endswith((":", '"""', "'''")) and not body.startswith("\n")
+    return f"\n{body}" if needs_line_break else body.removeprefix(last_line)
 
 
 def _in_code_block(problem: Problem, program: str) -> str:

@@ -240,6 +240,16 @@ def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, t
     assert (answer and answer.text) == text
 
 
+@pytest.mark.parametrize("head", ["def f():", 'def f():\n    """One."""'])
+@pytest.mark.parametrize("end", ["", "\n", "\n    "])
+def test_a_body_fits_wherever_its_prompt_ends(head: str, end: str) -> None:
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    body = "    x = 1\n    return x"
+    answer = as_answer(Problem("p", head + end, Language.PYTHON, solution=body, prompt_is_code=True), tokenizer)
+    assert answer is not None
+    assert head + end + answer.text == f"{head}\n{body}"
+
+
 @pytest.mark.parametrize(
     ("prompt", "solution", "text"),
     [
