@@ -114,7 +114,9 @@ def _without_comments(code: str, language: Language) -> str:
 
 
 def _without_formatting(code: str, language: Language) -> str:
-    """Reduce white space to single spaces, except for the line break that ends a Bash command or a ``#`` directive."""
+    """Reduce white space to single spaces, except where it has a meaning: in Python, Bash and ``#`` directives."""
+    if language is Language.PYTHON:
+        return "\n".join(line.rstrip() for line in code.split("\n") if line.strip())
     lines = (" ".join(line.split()) for line in code.split("\n") if line.strip())
     return "".join(line + ("\n" if language is Language.BASH or line[0] == "#" else " ") for line in lines).rstrip()
 

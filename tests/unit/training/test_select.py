@@ -55,6 +55,11 @@ def test_names_numbers_and_order_do(other: str) -> None:
     assert bare(other) != bare(BASE)
 
 
+def test_the_indentation_counts_in_a_body_without_its_function() -> None:
+    body = "    for x in xs:\n        total += x%s\n    %sreturn total"
+    assert bare(body % ("  # adds", "")) == bare(body % ("", "")) != bare(body % ("", "    "))
+
+
 def test_a_body_that_is_a_docstring_alone() -> None:
     assert bare('def f():\n    "says"') == bare("def f():\n    pass") != bare("def f():\n    return")
 
