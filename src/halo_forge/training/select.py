@@ -57,6 +57,7 @@ def reward(verdict: Verdict) -> float:
 
 
 _SEPARATED_DIGITS = re.compile(r"\b\d\w*+(?:'[\da-f]++)++", re.IGNORECASE)  # 1'000, but not u8'1'
+_NO_COMMENT = re.compile(r"(?<=[\\:\[+*-])/|(?<=\S )#\S")  # /a\//, http://, /[+/*]/, and Bash's "$(printf "a #%s")"
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
@@ -103,7 +104,7 @@ def _without_comments(code: str, language: Language) -> str:
         parts.append(code[end : opening.start()])
         literal_end = end_of_literal(opening, language, opening.end(), len(code))
         end = literal_end or len(code)
-        is_code = literal_end is None or code.endswith("\\", 0, opening.start())  # JavaScript's /[/*]/ and /https:\/\//
+        is_code = literal_end is None or _NO_COMMENT.match(code, opening.start())
         is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_code
         if is_comment and code.startswith((")", "]", ",", ";"), end):
             parts[-1] = parts[-1].rstrip(" ")  # the space belongs to the comment

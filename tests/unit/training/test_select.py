@@ -106,6 +106,9 @@ def test_other_languages_go_by_their_text() -> None:
         (Language.BASH, "echo $((1 << n | (m & 1)))\n# WORD", True),
         (Language.JAVASCRIPT, "console.log(`http://WORD`)", False),
         (Language.JAVASCRIPT, "const terms = text.split(/[/*]/);\nWORD(terms);", False),
+        (Language.JAVASCRIPT, "const terms = text.split(/[+/*-]/);\nWORD(terms); /* done */", False),
+        (Language.PHP, "<?php\necho <<<END\nhttp://WORD\nEND;", False),
+        (Language.BASH, 'echo "$(printf "%s #%s" a WORD)"', False),
         (Language.PHP, "<?php # reads logs/*.txt\nWORD();", False),
     ],
 )
