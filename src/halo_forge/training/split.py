@@ -1,8 +1,8 @@
 """Splits problems into parts for training, for choosing a cycle (dev) and for testing.
 
 Problems of one concept always go to the same part, since training on one variant of a problem leaks the others. A
-concept is `Problem.concept` or, by default, the prompt without its numbers, names and quoted words. Tasks from commits
-are split by date instead, because a later tree contains the earlier answers.
+concept is `Problem.concept` or, by default, the prompt without its numbers, quoted words and entry point. Tasks from
+commits are split by date instead, because a later tree contains the earlier answers.
 """
 
 from __future__ import annotations
