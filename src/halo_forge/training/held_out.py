@@ -61,7 +61,7 @@ def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) ->
     if not train or len(pairs) > _FEW * (len(parts.train) + len(parts.dev)):
         advice = "take one of each pair out"
         if is_one_set or not overlap((*parts.train, *parts.dev), parts.test):  # the dev set is a part of one set too
-            advice += ", or give such problems the same 'concept'"
+            advice += ", or give such problems the same 'concept' in a file of halo-forge's own format"
         elif train_id == test_id:  # as if one file is given twice
             advice += ", or leave --train-prompts out, so that --prompts is split"
         raise ProblemFileError(f"problem {example} ({pluralise(len(pairs), 'such problem')}); {advice}")

@@ -158,7 +158,7 @@ def test_the_advice_for_variants_within_one_set_works() -> None:
     variants = [problem(f"v{n}", f"Print {n}.", concept=f"own {n}") for n in range(6)]
     others = [problem(word, f"Print {word}.") for word in ("apples", "pears")]
     parts = split(variants + others, 0, dev=0.5, test=0.0)
-    with pytest.raises(ProblemFileError, match="give such problems the same 'concept'"):
+    with pytest.raises(ProblemFileError, match="give such problems the same 'concept' in a file of halo-forge's own"):
         without_duplicates(parts, ignore, is_one_set=True)
     with pytest.raises(ProblemFileError, match="give such problems the same 'concept'"):
         without_duplicates(replace(parts, test=(problem("t", "Sort it."),)), ignore, is_one_set=False)
