@@ -70,9 +70,9 @@ def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) ->
 
 
 def not_learned(
-    problems: Sequence[Problem], learned: Sequence[Fingerprint], option: str, listener: Listener, is_split: bool = False
+    problems: Sequence[Problem], learned: Sequence[Fingerprint], option: str, listener: Listener
 ) -> tuple[Problem, ...]:
-    """The test problems of `option` that are not among the `learned` ones. `is_split`: the seed has chosen them."""
+    """The test problems of `option` that are not among the `learned` ones."""
     seen = among(problems, learned)
     if not seen:
         return tuple(problems)
@@ -80,8 +80,7 @@ def not_learned(
     share = f"{len(seen)} of its {pluralise(len(problems), 'test problem')}"
     what = f"{option}: the model's training includes {share}, such as {quote(seen[0].id)}"
     if len(seen) > _FEW * len(problems):
-        same_split = ", or with the --seed and the shares of that training" if is_split else ""
-        raise ProblemFileError(f"{what}; test with other problems{same_split}")
+        raise ProblemFileError(f"{what}; test with other problems")
     listener(Note(f"note: {what}; such problems are left out"))
     return _without(problems, {problem.id for problem in seen})
 

@@ -216,9 +216,8 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     """The problems without those that would be both learned and tested. An earlier release's run keeps its split."""
     parts = problems.parts
     if problems.revision == RULES_REVISION:
-        is_one_set = problems.train_prompts is None
-        parts = without_duplicates(parts, listener, is_one_set=is_one_set)
-        parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener, is_one_set))
+        parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
+        parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
     if 0 < len(parts.test) < FEW_TEST_PROBLEMS:
         size = f"the test set has {pluralise(len(parts.test), 'problem')}"
         listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
