@@ -21,7 +21,7 @@ from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.identity import FORMAT
-from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.runs.spec import PhaseSpec, RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.store.ownership import declare
@@ -144,7 +144,7 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     with pytest.raises(PhaseFailed):
         runner(plan, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(8, 0.8), 7, output)
     given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9, "agent": False}
-    assert specs == [RunSpec(model="m", prompts="train", only="ids", output=output, **given)]
+    assert specs == [PhaseSpec(model="m", prompts="train", only="ids", output=output, **given)]
 
 
 def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -76,7 +76,7 @@ def test_each_group_has_its_own_cap_but_a_program_passes_once_for_a_problem() ->
         (Language.CPP, 'void f() { puts("a://b"); }  // it\'s c', 'void f() { puts("a://b"); }'),
         (Language.BASH, "# a\necho  a//b", "echo a//b"),
         (Language.BASH, "#if there is one\necho a", "echo a"),
-        (Language.PYTHON, "# a\ndef f(:\n    1 // 2", "def f(: 1 // 2"),
+        (Language.PYTHON, "# a\ndef f(:\n    1 // 2", "def f(:\n    1 // 2"),
     ],
 )
 def test_code_without_a_syntax_tree_loses_the_comments_of_its_language(
