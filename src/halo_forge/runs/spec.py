@@ -403,11 +403,18 @@ class StageSpec(RunSpec, frozen=True):
     """One stage of a decision. Its ``--retry-refused`` also reopens the samples that only later stages request."""
 
 
-class TrainingRunSpec(RunSpec, frozen=True):
+class PhaseSpec(RunSpec, frozen=True):
+    """A phase of a training. Its seed is derived, so it is left out if a teacher's server refuses it."""
+
+    def chosen_sampling(self) -> dict[str, str]:
+        return {name: option for name, option in super().chosen_sampling().items() if name != "seed"}
+
+
+class TrainingRunSpec(PhaseSpec, frozen=True):
     """A run whose samples a model learns from. Its problems get `Problem.for_training`."""
 
 
-class ChatTestSpec(RunSpec, frozen=True):
+class ChatTestSpec(PhaseSpec, frozen=True):
     """A test in a training with ``--tries``. Even with one try, a base model gets that training's chat prompts."""
 
     def sampling_settings(self) -> SamplingSettings:

@@ -42,7 +42,7 @@ from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.resume import started_run
-from halo_forge.runs.spec import ChatTestSpec, RunSpec, TrainingRunSpec
+from halo_forge.runs.spec import ChatTestSpec, PhaseSpec, RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import files_with_work, read_identity
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
@@ -311,7 +311,7 @@ class PhaseRunner:
         if rejudge := self._needs_rejudging(output):  # otherwise the phase would look complete if it is interrupted
             files.atomic_write(phase_record(output), [encode_line({"samples": 0, "outdated": True})])
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
-        spec_class: type[RunSpec] = TrainingRunSpec if for_training and not self.allow_in_process else RunSpec
+        spec_class = TrainingRunSpec if for_training and not self.allow_in_process else PhaseSpec
         stored_style = started_run(RunFiles.of(output)).get("model", {}).get("prompt_style")  # a started run keeps it
         if self.plan.settings.max_tries > 1 and not for_training and stored_style != PromptStyle.COMPLETION:
             spec_class = ChatTestSpec

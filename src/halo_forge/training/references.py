@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.answers.extract import extract_program
+from halo_forge.answers.extract import extract_program, normalize, with_answer_language
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.errors import pluralise, stop_if_cancelled
 from halo_forge.models.base import sample_form
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -31,15 +32,19 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     if program is None or problem.is_tree:
         return None
 
-    program, prompt = program.replace("\r\n", "\n"), problem.prompt.replace("\r\n", "\n")
+    program, prompt = normalize(program), normalize(problem.prompt)
     form = sample_form(problem, tokenizer.style, tokenizer.settings)
     is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(prompt)
     code = program if is_bare else _code_in(problem, program)
-    is_only_body = code.lstrip("\r\n").startswith((" ", "\t"))
     if tokenizer.style is PromptStyle.CHAT:
-        text = _in_code_block(problem, program) if code == program else program
-    elif form is SampleForm.COMPLETION and (code.startswith(prompt) or is_only_body):
+        has_code_block = code != program and ("```" in program or program.lstrip().startswith("~~~"))
+        text = program if has_code_block else _in_code_block(problem, code)
+    elif with_answer_language(problem, Sample(problem.id, 0, program)) is not problem:
+        return None  # the prompt has chosen another language
+    elif form is SampleForm.COMPLETION and code.startswith(prompt):
         text = code.removeprefix(prompt)
+    elif form is SampleForm.COMPLETION and code.lstrip("\n").startswith((" ", "\t")):
+        text = _as_continuation(prompt, code)
     elif form is not SampleForm.COMPLETION and "\n```" not in code:  # the prompt has opened a code block
         text = code.rstrip()
     else:
@@ -48,14 +53,21 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
 
 
 def _code_in(problem: Problem, text: str) -> str:
-    """The code of a text that has it in a code block; otherwise the text itself."""
-    if "```" not in text and not text.lstrip().startswith("~~~"):  # elsewhere, tildes may underline a title
-        return text
+    """The code that the judge finds in a text. A text that is all code keeps its white space."""
     code = extract_program(problem, Sample(problem.id, 0, text, SampleForm.SOLUTION, FinishReason.STOP))
     return code if isinstance(code, str) and code.split() != text.split() else text
 
 
+def _as_continuation(prompt: str, body: str) -> str:
+    """A function's body. Its prompt may end before the line break, or after the first line's indentation."""
+    last_line = prompt.rpartition("\n")[2]
+    needs_line_break = last_line.rstrip().endswith((":", '"""', "'''")) and body.startswith(("  ", "\t"))
+    return f"\n{body}" if needs_line_break else body.removeprefix(last_line)
+
+
 def _in_code_block(problem: Problem, program: str) -> str:
+    if str(problem.tests).lstrip().startswith("}"):  # MultiPL-E's tests close the function, but a chat answer is whole
+        program = reclassify_completion(problem, Sample(problem.id, 0, program.rstrip(), SampleForm.COMPLETION)).text
     block = f"```{problem.language.value}\n{program.rstrip()}\n```"
     is_read_in_part = "```" in program and _code_in(problem, block).split() != program.split()
     return code_block(program, problem.language.value) if is_read_in_part else block

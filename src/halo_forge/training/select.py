@@ -57,6 +57,7 @@ def reward(verdict: Verdict) -> float:
 
 
 _SEPARATED_DIGITS = re.compile(r"\b\d\w*+(?:'[\da-f]++)++", re.IGNORECASE)  # 1'000, but not u8'1'
+_NO_COMMENT = re.compile(r"(?<=[\\:\[+*-])/|(?<=\S )#\S")  # /a\//, http://, /[+/*]/, and Bash's "$(printf "a #%s")"
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
 
 
@@ -103,7 +104,7 @@ def _without_comments(code: str, language: Language) -> str:
         parts.append(code[end : opening.start()])
         literal_end = end_of_literal(opening, language, opening.end(), len(code))
         end = literal_end or len(code)
-        is_code = literal_end is None or code.endswith("\\", 0, opening.start())  # JavaScript's /[/*]/ and /https:\/\//
+        is_code = literal_end is None or _NO_COMMENT.match(code, opening.start())
         is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_code
         if is_comment and code.startswith((")", "]", ",", ";"), end):
             parts[-1] = parts[-1].rstrip(" ")  # the space belongs to the comment
@@ -114,7 +115,9 @@ def _without_comments(code: str, language: Language) -> str:
 
 
 def _without_formatting(code: str, language: Language) -> str:
-    """Reduce white space to single spaces, except for the line break that ends a Bash command or a ``#`` directive."""
+    """Reduce white space to single spaces, except where it has a meaning: in Python, Bash and ``#`` directives."""
+    if language is Language.PYTHON:
+        return "\n".join(line.rstrip() for line in code.split("\n") if line.strip())
     lines = (" ".join(line.split()) for line in code.split("\n") if line.strip())
     return "".join(line + ("\n" if language is Language.BASH or line[0] == "#" else " ") for line in lines).rstrip()
 
@@ -314,11 +317,9 @@ def _required_rewards(candidates: Sequence[TrainingCandidate], keep: Keep) -> di
 
 def solved_problems(candidates: Iterable[TrainingCandidate], rules: SelectionRules) -> set[str]:
     """The problems that the model to be trained solves anyway, at the first try."""
-    tried, passed = Counter[str](), Counter[str]()
-    for candidate in candidates:
-        if candidate.of_base and not candidate.history and candidate.verdict.outcome is not Outcome.JUDGE_ERROR:
-            tried[candidate.sample.problem_id] += 1
-            passed[candidate.sample.problem_id] += candidate.verdict.passed
+    counted = [c for c in candidates if c.of_base and not c.history and c.verdict.outcome is not Outcome.JUDGE_ERROR]
+    tried = Counter(c.sample.problem_id for c in counted)
+    passed = Counter(c.sample.problem_id for c in counted if c.verdict.passed)
     return {problem_id for problem_id, count in tried.items() if is_solved(passed[problem_id], count, rules)}
 
 

@@ -1,8 +1,8 @@
 """Splits problems into parts for training, for choosing a cycle (dev) and for testing.
 
 Problems of one concept always go to the same part, since training on one variant of a problem leaks the others. A
-concept is `Problem.concept` or, by default, the prompt without its numbers, names and quoted words. Tasks from commits
-are split by date instead, because a later tree contains the earlier answers.
+concept is `Problem.concept` or, by default, the prompt without its numbers, quoted words and entry point. Tasks from
+commits are split by date instead, because a later tree contains the earlier answers.
 """
 
 from __future__ import annotations
@@ -77,13 +77,10 @@ def _split_by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[
 
 def overlap(train: Sequence[Problem], test: Sequence[Problem]) -> list[tuple[str, str]]:
     """Pairs of ids (training problem, test problem) that have the same concept or the same fingerprint."""
-    same_as: dict[int, str] = {}
+    test = test[::-1]  # so that the first match remains in both dicts
     found = matches(list(map(Fingerprint.of, train)), list(map(Fingerprint.of, test)))
-    for problem, positions in zip(test, found, strict=True):
-        for position in positions:
-            same_as.setdefault(position, problem.id)
-
-    by_concept = {concept(problem): problem.id for problem in reversed(test)}
+    same_as = {position: problem.id for problem, positions in zip(test, found, strict=True) for position in positions}
+    by_concept = {concept(problem): problem.id for problem in test}
     pairs = []
     for position, problem in enumerate(train):
         if (test_id := same_as.get(position, by_concept.get(concept(problem)))) is not None:

@@ -30,6 +30,7 @@ _START = r"""(?<![\w'"`-])--"""  # not within a path such as models--owner--mode
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
 _VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
 _ADVISED_OPTION = re.compile(rf"{_START}({'|'.join(_KEYS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
+_INHERITED_OPTION = re.compile(rf"{_START}({'|'.join(_SAMPLING).replace('_', '-')})(?![\w-])")
 
 
 def for_teacher(advice: str) -> str:
@@ -37,6 +38,8 @@ def for_teacher(advice: str) -> str:
     advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
     advice = re.sub("add --sampling model .*", "give one with --temperature", advice)
     advice = advice.replace("use --samples", "use --train-samples")
+    if re.search("leave (it )?out", advice) and (inherited := _INHERITED_OPTION.search(advice)):
+        advice += f" (with an empty value: --teacher-option {inherited[1]}=)"
     advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
 
@@ -49,9 +52,7 @@ def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextMa
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
     """The teacher's settings by field name, from ``KEY=VALUE`` texts or a mapping. An empty value becomes ``None``."""
     if isinstance(given, Mapping):
-        # The child process that trains may be unable to import the caller's enum.
-        plain = {key: value.value if isinstance(value, Enum) else value for key, value in given.items()}
-        return {_field_name(str(key)): None if value == "" else value for key, value in plain.items()}
+        return {_field_name(str(key)): None if value == "" else value for key, value in _without_enums(given).items()}
     options: dict[str, Any] = {}
     for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")
@@ -60,6 +61,15 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
         name = _field_name(key)
         options[name] = [*(options.get(name) or ()), value] if value and name in _REPEATABLE else (value or None)
     return options
+
+
+def _without_enums(value: Any) -> Any:
+    """The child process that trains may be unable to import the caller's enum."""
+    if isinstance(value, Mapping):
+        return {_without_enums(key): _without_enums(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return list(map(_without_enums, value))
+    return value.value if isinstance(value, Enum) else value
 
 
 def _field_name(key: str) -> str:
@@ -86,7 +96,7 @@ class Teacher:
             return cls(model, RunSettings(**settings))
 
     def check(self) -> None:
-        """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or sent."""
+        """Raise `ModelError` for an unknown kind of model, or an option that its engine lacks. No model is read."""
         settings = self.settings
         try:
             source = find_model(self.model, settings.engine)

@@ -55,6 +55,11 @@ def test_names_numbers_and_order_do(other: str) -> None:
     assert bare(other) != bare(BASE)
 
 
+def test_the_indentation_counts_in_a_body_without_its_function() -> None:
+    body = "    for x in xs:\n        total += x%s\n    %sreturn total"
+    assert bare(body % ("  # adds", "")) == bare(body % ("", "")) != bare(body % ("", "    "))
+
+
 def test_a_body_that_is_a_docstring_alone() -> None:
     assert bare('def f():\n    "says"') == bare("def f():\n    pass") != bare("def f():\n    return")
 
@@ -101,6 +106,9 @@ def test_other_languages_go_by_their_text() -> None:
         (Language.BASH, "echo $((1 << n | (m & 1)))\n# WORD", True),
         (Language.JAVASCRIPT, "console.log(`http://WORD`)", False),
         (Language.JAVASCRIPT, "const terms = text.split(/[/*]/);\nWORD(terms);", False),
+        (Language.JAVASCRIPT, "const terms = text.split(/[+/*-]/);\nWORD(terms); /* done */", False),
+        (Language.PHP, "<?php\necho <<<END\nhttp://WORD\nEND;", False),
+        (Language.BASH, 'echo "$(printf "%s #%s" a WORD)"', False),
         (Language.PHP, "<?php # reads logs/*.txt\nWORD();", False),
     ],
 )

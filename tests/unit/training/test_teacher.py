@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.results.raft_run import Dropped
+from halo_forge.runs.spec import PhaseSpec, TrainingRunSpec
 from halo_forge.training.examples import split_thinking, with_thinking
 from halo_forge.training.select import SelectionRules, select, select_randomly
 from halo_forge.training.spec import RaftSettings
@@ -29,6 +30,11 @@ from support.rafting import candidate
         ("add --sampling model to use the model's own", "give one with --teacher-option temperature"),
         ("leave --engine out", "leave --teacher-option engine out"),
         ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
+        ("leave out --top-p", "leave out --teacher-option top-p (with an empty value: --teacher-option top-p=)"),
+        (
+            "it has no --min-p; leave it out",
+            "it has no --teacher-option min-p; leave it out (with an empty value: --teacher-option min-p=)",
+        ),
         ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
         ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
         ("only with --price-in or", "only with --teacher-option price-in or"),
@@ -61,6 +67,12 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     assert teacher.identity() == {"model": "big", **own}
 
 
+@pytest.mark.parametrize("kind", [PhaseSpec, TrainingRunSpec])
+def test_a_teachers_server_need_not_take_the_seed(kind: type[PhaseSpec]) -> None:
+    spec = kind(model="big", prompts="demo", seed=7, top_p=0.5)
+    assert (spec.chosen_sampling(), spec.sampling_settings().seed) == ({"top_p": "--top-p"}, 7)
+
+
 def test_a_callers_enum_is_not_sent_to_the_child_process() -> None:
     class Effort(StrEnum):
         LOW = "low"
@@ -69,6 +81,8 @@ def test_a_callers_enum_is_not_sent_to_the_child_process() -> None:
         "reasoning_effort"
     ]
     assert (type(value), value) == (str, "low")
+    nested = RaftSettings(teacher="big", teacher_option={"request_field": {"levels": [Effort.LOW]}}).teacher_option
+    assert repr(nested) == "{'request_field': {'levels': ['low']}}"
 
 
 @pytest.mark.parametrize("options", [{"top-p": ""}, ["top-p=", "engine-option="]])  # TOML has no None
