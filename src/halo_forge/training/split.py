@@ -77,10 +77,13 @@ def _split_by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[
 
 def overlap(train: Sequence[Problem], test: Sequence[Problem]) -> list[tuple[str, str]]:
     """Pairs of ids (training problem, test problem) that have the same concept or the same fingerprint."""
-    test = test[::-1]  # so that the first match remains in both dicts
+    same_as: dict[int, str] = {}
     found = matches(list(map(Fingerprint.of, train)), list(map(Fingerprint.of, test)))
-    same_as = {position: problem.id for problem, positions in zip(test, found, strict=True) for position in positions}
-    by_concept = {concept(problem): problem.id for problem in test}
+    for problem, positions in zip(test, found, strict=True):
+        for position in positions:
+            same_as.setdefault(position, problem.id)
+
+    by_concept = {concept(problem): problem.id for problem in reversed(test)}
     pairs = []
     for position, problem in enumerate(train):
         if (test_id := same_as.get(position, by_concept.get(concept(problem)))) is not None:
