@@ -317,9 +317,11 @@ def _required_rewards(candidates: Sequence[TrainingCandidate], keep: Keep) -> di
 
 def solved_problems(candidates: Iterable[TrainingCandidate], rules: SelectionRules) -> set[str]:
     """The problems that the model to be trained solves anyway, at the first try."""
-    counted = [c for c in candidates if c.of_base and not c.history and c.verdict.outcome is not Outcome.JUDGE_ERROR]
-    tried = Counter(c.sample.problem_id for c in counted)
-    passed = Counter(c.sample.problem_id for c in counted if c.verdict.passed)
+    tried, passed = Counter[str](), Counter[str]()
+    for candidate in candidates:
+        if candidate.of_base and not candidate.history and candidate.verdict.outcome is not Outcome.JUDGE_ERROR:
+            tried[candidate.sample.problem_id] += 1
+            passed[candidate.sample.problem_id] += candidate.verdict.passed
     return {problem_id for problem_id, count in tried.items() if is_solved(passed[problem_id], count, rules)}
 
 
