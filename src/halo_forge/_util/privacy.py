@@ -16,6 +16,12 @@ _Value = TypeVar("_Value")
 _PATH_START = r"(?:(?<![\w.~-])|(?<=-[A-Za-z]))"
 
 
+def with_home(text: str) -> str:
+    """Undo `without_home` with this machine's paths, also inside a text such as ``-I~/include``."""
+    text = re.sub(_PATH_START + "~(?=/|$)", lambda _: os.path.expanduser("~"), text)
+    return text.replace("$VIRTUAL_ENV", sys.prefix)
+
+
 def without_home(value: _Value) -> _Value:
     """A copy of a text or a JSON value with ``~`` for the home directory and ``$VIRTUAL_ENV`` for our environment."""
     environment = sys.prefix if sys.prefix != sys.base_prefix else ""

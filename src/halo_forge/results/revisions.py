@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
 from halo_forge.results.schema import Result
 from halo_forge.types import Caveat
@@ -93,7 +94,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
 
 def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
-    path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
+    path = with_home(source_result) if isinstance(source_result, str) else result.path
     results = (path, os.path.realpath(path))  # `path` may be a link such as "latest.json", or "x.samples.jsonl.gz"
     files = (*(name.removesuffix(".json") + _SAMPLES for name in results), path)
     return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
@@ -109,7 +110,7 @@ def _has_other_samples(result: Result, samples: str) -> bool:
 def _prompts_argument(compared: Sequence[Result]) -> str:
     """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
     recorded = (prompts for other in compared if isinstance(prompts := other.setting("prompts"), str))
-    return os.path.expanduser(next(recorded, "SET"))
+    return with_home(next(recorded, "SET"))
 
 
 def judging_options(result: Result) -> Iterator[str]:
@@ -124,6 +125,6 @@ def judging_options(result: Result) -> Iterator[str]:
         if isinstance(value, bool):
             yield option_of(name if value else f"no_{name}")
         elif isinstance(value, list):  # with "=", because flags start with a hyphen
-            yield f"{option_of(name)}={shlex.join(map(str, value))}"
+            yield f"{option_of(name)}={shlex.join(with_home(str(item)) for item in value)}"
         elif value is not None:
             yield from (option_of(name), str(value))

@@ -121,3 +121,11 @@ def test_the_tests_before_and_after_a_training_are_unlike_if_their_judges_differ
     assert setting_differences([after, after]) == []
     (difference,) = setting_differences([before, after])
     assert "an earlier release's judge in baseline.json" in difference
+
+
+def test_the_command_has_the_home_directory_in_flags(stored: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", "/home/ada")
+    old = result(0, path=stored, compile_flags=["-I/home/ada/include", "-DALL=~0"])
+    assert old.setting("compile_flags") == ["-I~/include", "-DALL=~0"]
+    assert "-I/home/ada/include " in how_to_judge_again(old, [])
+    assert "-DALL=~0" in how_to_judge_again(old, [])
