@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import shlex
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -85,8 +86,9 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
     if os.path.exists(output):  # `benchmark score` would resume it, and keep verdicts that may be outdated too
         arguments.append("--fresh")
-    # `benchmark score` knows only the first try, and judges every sample of the file.
-    if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
+    # `benchmark score` knows only the first try, judges every sample of the file, and gives no shard to merge.
+    gives_other_result = result.max_tries > 1 or _has_other_samples(result, samples) or "shard" in result.run
+    if gives_other_result or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
     return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
@@ -103,7 +105,10 @@ def _samples_file(result: Result) -> str | None:
 def _has_other_samples(result: Result, samples: str) -> bool:
     """Whether the file also has samples that only an earlier command asked for."""
     with suppress(OSError), open(samples, "rb") as lines:
-        return bool(result.outcomes) and sum(1 for _ in lines) > result.samples.total + result.unscored
+        # Counted apart, because a problem that cannot be judged has unscored samples without any lines.
+        is_unscored = Counter(b'"outcome": "judge_error"' in line for line in lines)
+        has_more = is_unscored[False] > result.samples.total or is_unscored[True] > result.unscored
+        return bool(result.outcomes) and has_more
     return False
 
 

@@ -97,10 +97,13 @@ def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored
     assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
 
 
+@pytest.mark.parametrize("unscored", [0, 2])  # as of a problem that cannot be judged
 @pytest.mark.parametrize(("lines", "has_command"), [(1, True), (2, False)])
-def test_there_is_no_command_that_would_judge_other_samples_too(stored: str, lines: int, has_command: bool) -> None:
+def test_there_is_no_command_that_would_judge_other_samples_too(
+    stored: str, lines: int, unscored: int, has_command: bool
+) -> None:
     Path("my run.samples.jsonl").write_text("{}\n" * lines)
-    counts = {"outcomes": {"accepted": 1}, "samples": SampleCount(total=1)}
+    counts = {"outcomes": {"accepted": 1}, "samples": SampleCount(total=1), "unscored": unscored}
     old = result(0, path=stored, sampling={}).model_copy(update=counts)
     assert ("benchmark score" in how_to_judge_again(old, [])) == has_command
 
@@ -129,3 +132,8 @@ def test_the_command_has_the_home_directory_in_flags(stored: str, monkeypatch: p
     assert old.setting("compile_flags") == ["-I~/include", "-DALL=~0"]
     assert "-I/home/ada/include " in how_to_judge_again(old, [])
     assert "-DALL=~0" in how_to_judge_again(old, [])
+
+
+def test_a_shard_gets_no_command_whose_result_could_not_be_merged(stored: str) -> None:
+    shard = result(0, path=stored, shard={"number": 1, "count": 2})
+    assert how_to_judge_again(shard, []) == "to judge it again, repeat its command with --fresh"
