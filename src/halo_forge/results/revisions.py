@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from halo_forge._util.files import stem
 from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
 from halo_forge.results.schema import Result
@@ -82,7 +83,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     condition = ", if that was benchmark run" if "sampling" in result.run else ""  # a training has no --rejudge
     repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
-    prompts = _prompts_argument([result, *compared])
+    prompts = _prompts_argument(result, compared)
     arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
     if os.path.exists(output):  # `benchmark score` would resume it, and keep verdicts that may be outdated too
         arguments.append("--fresh")
@@ -112,10 +113,19 @@ def _has_other_samples(result: Result, samples: str) -> bool:
     return False
 
 
-def _prompts_argument(compared: Sequence[Result]) -> str:
+def _prompts_argument(result: Result, compared: Sequence[Result]) -> str:
     """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
-    recorded = (prompts for other in compared if isinstance(prompts := other.setting("prompts"), str))
-    return with_home(next(recorded, "SET"))
+    for other in (result, *compared):
+        if isinstance(recorded := other.setting("prompts"), str) and _hashes(result) <= _hashes(other):
+            prompts = with_home(recorded)
+            is_file = stem(prompts) != os.path.basename(prompts)
+            if not is_file or os.path.exists(prompts):  # the run may have had another working directory
+                return prompts
+    return "SET"
+
+
+def _hashes(result: Result) -> set[str]:
+    return {count.hash for count in (result.problems or {}).values() if count.hash is not None}
 
 
 def judging_options(result: Result) -> Iterator[str]:

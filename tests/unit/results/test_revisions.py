@@ -45,7 +45,8 @@ def test_a_result_on_its_own_gets_no_caveat() -> None:
 @pytest.fixture
 def stored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "my run.samples.jsonl").touch()
+    for name in ("my run.samples.jsonl", "own.jsonl", "other.jsonl", "a.jsonl"):
+        (tmp_path / name).touch()
     return "my run.json"
 
 
@@ -137,3 +138,18 @@ def test_the_command_has_the_home_directory_in_flags(stored: str, monkeypatch: p
 def test_a_shard_gets_no_command_whose_result_could_not_be_merged(stored: str) -> None:
     shard = result(0, path=stored, shard={"number": 1, "count": 2})
     assert how_to_judge_again(shard, []) == "to judge it again, repeat its command with --fresh"
+
+
+def test_the_command_names_no_file_of_problems_that_is_not_here(stored: str) -> None:
+    assert "--prompts SET " in how_to_judge_again(result(0, path=stored, prompts="elsewhere.jsonl"), [])
+
+
+@pytest.mark.parametrize(("digest", "prompts"), [("1", "other.jsonl"), ("2", "SET")])
+def test_the_command_takes_another_results_set_only_if_it_has_the_same_problems(
+    stored: str, digest: str, prompts: str
+) -> None:
+    old = result(0, path=stored).model_copy(update={"problems": {"p": ProblemCount(n=1, c=1, hash="1")}})
+    other = old.model_copy(
+        update={"problems": {"p": ProblemCount(n=1, c=1, hash=digest)}, "run": {"prompts": "other.jsonl"}}
+    )
+    assert f"--prompts {prompts} " in how_to_judge_again(old, [old, other])
