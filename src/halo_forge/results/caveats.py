@@ -148,6 +148,8 @@ def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
         advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
         if "sampling" in run.result.run:
             advice += ", or give the samples to benchmark score"  # a training has no --rejudge
+        elif "samples_file" not in run.result.run:  # only lines were read, and --fresh may generate them again
+            advice = "give the samples to benchmark score"
         yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.comparison import leaderboard
 from halo_forge.comparison.checks import setting_differences
+from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import how_to_judge_again, other_revision
 from halo_forge.results.schema import ProblemCount, Result, SampleCount
 from halo_forge.version import JUDGE_REVISION
@@ -153,3 +154,9 @@ def test_the_command_takes_another_results_set_only_if_it_has_the_same_problems(
         update={"problems": {"p": ProblemCount(n=1, c=1, hash=digest)}, "run": {"prompts": "other.jsonl"}}
     )
     assert f"--prompts {prompts} " in how_to_judge_again(old, [old, other])
+
+
+def test_only_a_run_of_benchmark_score_is_told_to_start_over() -> None:
+    (scored,), (lines,) = caveats_of(result(0, NOW, samples_file={})), caveats_of(result(0, NOW))
+    assert "--fresh" in scored.advice
+    assert lines.advice == "give the samples to benchmark score"
