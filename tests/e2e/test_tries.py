@@ -277,7 +277,7 @@ def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
     assert (compared["tries"], compared["pairs"][0]["p_value"]) == (2, 2 / 2**8)
     assert (compared["models"][1]["tokens"], compared["models"][1]["metrics"]["pass@1"]["value"]) == (160, 0)
     assert "do not belong" not in (two.directory / "c.html").read_text()
-    assert "has 2 tries a sample; run its command again with --tries 3" in two(*compare, "--tries", "3").complaint
+    assert "has 2 tries a sample; measure it again with --tries 3" in two(*compare, "--tries", "3").complaint
     assert "leave --k and --metrics out" in two(*compare, "--tries", "2", "--k", "2").complaint
     run(two, "docile", "-n", "1", "--tries", "2", "--feedback", "full", command=(*RUN, "-m", "scripted:docile.jsonl"))
     assert "feedback: errors in stubborn.json, full in docile.json" in two(*compare, "--tries", "2").complaint

@@ -233,7 +233,7 @@ def test_only_a_run_that_sampled_is_to_be_repeated_with_more_tries(result: Resul
     (from_lines,) = load_results([tmp_path / "x.samples.jsonl"]).results
     with pytest.raises(ResultFileError, match="has only first tries; name a result of benchmark run --tries 2"):
         AfterTries.of(from_lines, 2)
-    with pytest.raises(ResultFileError, match="run its command again with --tries 3"):
+    with pytest.raises(ResultFileError, match="measure it again with --tries 3"):
         AfterTries.of(result.model_copy(update={"run": {"tries": 2, "sampling": {}}}), 3)
 
 
