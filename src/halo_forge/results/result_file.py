@@ -20,16 +20,17 @@ from halo_forge._util.json_errors import describe_json_error, trailing_comma
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message, number_as_text, whole_number
-from halo_forge.problems.samples.formats import ID_KEYS
+from halo_forge.problems.samples.formats import ID_KEYS, PATCH_KEY, parse_count
 from halo_forge.results.schema import ProblemCount, Result, TokenCount
 from halo_forge.store.ownership import head_matches
 from halo_forge.types import JSONObject, Outcome
+from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
 _has_result_head = head_matches(rb'\A\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
-_MAX_NUMBER = 10**9  # more than any revision, and than the tokens of any sample
+_MAX_REVISION = 10**9
 _RUN_VERDICT_KEYS = ("outcome", "compiled", "judge_revision")
 
 
@@ -104,15 +105,17 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
     """Count the verdicts in a file with one line per sample, by problem. The rates and `Result.samples` stay unset."""
     tallies: dict[str, _LineCounts] = {}
     tokens: int | None = 0
-    unscored = 0
+    unscored = unscored_with_tokens = 0
     revisions: set[int] = set()
     for record in read_records(stream, source):
-        if "times" in record.data and "result" in record.data:  # a run's line that was scored again has two verdicts
+        if "outcome" in record.data and "result" in record.data:  # a run's line that was scored again has two verdicts
             record.data = {key: value for key, value in record.data.items() if key not in _RUN_VERDICT_KEYS}
         name, passed = _read_problem_id(record, source), _read_passed(record, source)
-        tokens = _add_if_known(tokens, record.data.get("n_tokens"), at_most=_MAX_NUMBER)
+        n_tokens = parse_count(record.data.get("n_tokens"))
+        tokens = _add_if_known(tokens, n_tokens, at_most=MAX_SAMPLE_TOKENS)
         if passed is None:
             unscored += 1
+            unscored_with_tokens += bool(n_tokens)
             continue
         if "outcome" in record.data and "times" in record.data:  # halo-forge wrote this line
             revisions.add(_judge_revision(record, source))
@@ -120,8 +123,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         tally = tallies.setdefault(name, _LineCounts())
         tally.n += 1
         tally.c += passed
-        index = record.data.get("index")
-        position = index if type(index) is int else 0  # without an index, the first line counts
+        position = _read_index(record)
         # A run writes samples in the order in which they were judged, so the first sample need not be the first line.
         if tally.first_index is None or position < tally.first_index:
             tally.first_index, tally.first_passed = position, passed
@@ -138,14 +140,15 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         total=len(tallies),
         passed=sum(tally.first_passed for tally in tallies.values()),
         solved=sum(tally.c > 0 for tally in tallies.values()),
-        tokens=TokenCount(completion=tokens, unscored=unscored if tokens else 0),
+        tokens=TokenCount(completion=tokens, unscored=unscored_with_tokens),
         unscored=unscored,
         judge_revisions=tuple(sorted(revisions)),
     )
 
 
 def _read_problem_id(record: Record, source: Source) -> str:
-    key = next((key for key in (*ID_KEYS, "instance_id") if record.data.get(key) is not None), None)
+    keys = ("instance_id", *ID_KEYS) if PATCH_KEY in record.data else (*ID_KEYS, "instance_id")  # as in scoring
+    key = next((key for key in keys if record.data.get(key) is not None), None)
     if key is None:
         advice = "name a NAME_results.jsonl, or a result file"
         raise source.invalid(f"no 'task_id', so this is not a judged sample; {advice}", record)
@@ -158,6 +161,12 @@ def _read_problem_id(record: Record, source: Source) -> str:
 def is_problem_id(name: object) -> TypeGuard[str]:
     """Whether `name` can be a key of `Result.problems`."""
     return isinstance(name, str) and name.isprintable() and name.strip() != ""
+
+
+def _read_index(record: Record) -> int:
+    """The sample's index, or 0 so that the first line counts. As in scoring, that of another tool is ignored."""
+    is_foreign = any(record.data.get(key) is not None for key in ("solution", "completion", PATCH_KEY))
+    return 0 if is_foreign else parse_count(record.data.get("index")) or 0
 
 
 def _read_passed(record: Record, source: Source) -> bool | None:
@@ -173,7 +182,7 @@ def _read_passed(record: Record, source: Source) -> bool | None:
 
 def _judge_revision(record: Record, source: Source) -> int:
     revision = record.data.get("judge_revision", UNRECORDED_REVISION)
-    if type(revision) is not int or not 0 <= revision < _MAX_NUMBER:
+    if type(revision) is not int or not 0 <= revision < _MAX_REVISION:
         raise source.invalid("'judge_revision' must be a small whole number; correct it", record)
     return revision
 

@@ -12,6 +12,7 @@ from halo_forge.errors import ResultFileError
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import evidence_of
 from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.types import JSONObject
 from support.comparing import write_result
 
 PAIRS = [(4, 1), (4, 3)]
@@ -101,10 +102,28 @@ def test_lines_name_their_problem_as_the_scored_samples_did(tmp_path: Path, key:
     assert found.problems == {"11": ProblemCount(n=2, c=1)}
 
 
-def test_the_earlier_verdict_in_a_line_that_was_scored_again_is_ignored(tmp_path: Path) -> None:
-    earlier = {"problem_id": "a", "outcome": "judge_error", "compiled": False, "judge_revision": 1, "times": {}}
+@pytest.mark.parametrize("of_run", [{"judge_revision": 1, "times": {}}, {}])  # `Result.records` has neither
+def test_the_earlier_verdict_in_a_line_that_was_scored_again_is_ignored(tmp_path: Path, of_run: JSONObject) -> None:
+    earlier = {"problem_id": "a", "outcome": "judge_error", "compiled": False, **of_run}
     found = of_lines(tmp_path / "x_results.jsonl", earlier | {"result": "passed", "passed": True})
     assert (found.problems, found.judge_revisions) == ({"a": ProblemCount(n=1, c=1)}, ())
+
+
+@pytest.mark.parametrize(("key", "passed"), [("text", 0), ("solution", 1)])
+def test_lines_have_the_numbers_with_which_they_were_scored(tmp_path: Path, key: str, passed: int) -> None:
+    lines = ({"task_id": "a", key: "", "index": index, "passed": index == 1, "n_tokens": 5.0} for index in (1, 0.0))
+    found = of_lines(tmp_path / "x_results.jsonl", *lines)
+    assert (found.passed, found.tokens.completion) == (passed, 10)
+
+
+def test_a_prediction_is_named_by_its_instance(tmp_path: Path) -> None:
+    found = of_lines(tmp_path / "x_results.jsonl", {"id": 7, "instance_id": "a", "model_patch": "", "passed": True})
+    assert [*(found.problems or ())] == ["a"]
+
+
+def test_a_line_without_a_verdict_and_without_tokens_was_not_generated(tmp_path: Path) -> None:
+    lines = ({"task_id": "a", "passed": passed, "n_tokens": n} for passed, n in ((True, 5), (None, 5), (None, 0)))
+    assert of_lines(tmp_path / "x_results.jsonl", *lines).generated_samples == 2
 
 
 def test_impossible_counts_in_lines_are_unknown(tmp_path: Path) -> None:

@@ -208,15 +208,15 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
     if not isinstance(text, str):
         raise source.invalid(f"{key!r} must be a string, not {json_type(text)}", record)
     fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else SampleForm(key)}
-    index = _parse_count(data.get("index")) if key == "text" else None
+    index = parse_count(data.get("index")) if key == "text" else None
     if key == "text" and index is None and data.get("index") is not None:
         raise source.invalid("'index' must be a whole number, 0 or more", record)
     if not _OPTIONAL_KEYS.isdisjoint(data):  # saves time on large files
         reason = data.get("finish_reason")
         fields["finish_reason"] = _FINISH_REASONS.get(str(reason), FinishReason.UNKNOWN)
-        fields["seed"] = _parse_count(data.get("seed"))
+        fields["seed"] = parse_count(data.get("seed"))
         for name in _TOKEN_KEYS:
-            if (count := _parse_count(data.get(name))) is not None and count <= MAX_SAMPLE_TOKENS:
+            if (count := parse_count(data.get(name))) is not None and count <= MAX_SAMPLE_TOKENS:
                 fields[name] = count
     return GivenSample(problem, fields, data, source, record, index)
 
@@ -241,7 +241,7 @@ def _form(record: Record, source: Source) -> SampleForm:
         raise source.invalid(f"'form' must be one of: {', '.join(SampleForm)}", record) from None
 
 
-def _parse_count(value: object) -> int | None:
+def parse_count(value: object) -> int | None:
     """A number or a numeric string as an integer of at least 0, otherwise ``None``. ``True`` is not accepted."""
     if isinstance(value, str) and (match := _WHOLE_NUMBER.fullmatch(value.strip())):
         return int(re.sub(r"\D", "", match[1]))
