@@ -9,6 +9,7 @@ If the content is invalid, the readers raise the `UserError` subclass that their
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeGuard
@@ -22,14 +23,14 @@ from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message, number_as_text, whole_number
 from halo_forge.problems.samples.formats import ID_KEYS, PATCH_KEY, parse_count
 from halo_forge.results.schema import ProblemCount, Result, TokenCount
-from halo_forge.store.ownership import head_matches
 from halo_forge.types import JSONObject, Outcome
 from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
-_has_result_head = head_matches(rb'\A\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
+_HEAD_BYTES = 4096
+_RESULT_HEAD = re.compile(r'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_REVISION = 10**9
 _RUN_VERDICT_KEYS = ("outcome", "compiled", "judge_revision")
 
@@ -46,7 +47,7 @@ def _is_from_evalplus(data: JSONObject) -> bool:
 
 def looks_like_result(raw: bytes) -> bool:
     """Whether a file that was found in a folder is a result. Most other files are rejected without parsing them."""
-    if f'"{_RESULT_KEY}"' not in raw.decode(json.detect_encoding(raw), "replace"):  # PowerShell saves UTF-16
+    if f'"{_RESULT_KEY}"' not in _as_text(raw):
         return False
     try:
         data = json.loads(raw)
@@ -58,9 +59,16 @@ def looks_like_result(raw: bytes) -> bool:
 def starts_like_result(path: Path) -> bool:
     """Whether a file starts like a result that halo-forge wrote. Pipes are not read."""
     try:
-        return path.is_file() and _has_result_head(path)
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            return _RESULT_HEAD.match(_as_text(file.read(_HEAD_BYTES))) is not None
     except OSError:
         return False
+
+
+def _as_text(raw: bytes) -> str:
+    return raw.decode(json.detect_encoding(raw), "replace")  # PowerShell saves UTF-16
 
 
 def parse_object(text: str, source: Source) -> JSONObject:

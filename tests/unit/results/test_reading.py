@@ -193,9 +193,10 @@ def test_a_json_file_that_is_named_after_a_file_of_samples_is_a_result(tmp_path:
     assert load_results([tmp_path]).results[0].pass_at_k == {1: 0.5}
 
 
-def test_a_damaged_result_is_not_silently_left_out_of_its_folder(tmp_path: Path) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_damaged_result_is_not_silently_left_out_of_its_folder(tmp_path: Path, encoding: str) -> None:
     write_result(tmp_path / "a.json", PAIRS)
-    (tmp_path / "b.json").write_text(json.dumps(PUBLISHED)[:-20])
+    (tmp_path / "b.json").write_text(json.dumps(PUBLISHED)[:-20], encoding)
     with pytest.raises(ResultFileError, match=r"b\.json: not JSON"):
         load(tmp_path)
 
