@@ -74,6 +74,8 @@ MESSAGES: Mapping[str, str] = {
     "int_type": "must be a whole number, not {kind}",
     "bool_type": "must be true or false, not {kind}",
     "list_type": "must be a list, not {kind}",
+    "tuple_type": "must be a list, not {kind}",
+    "dataclass_type": "must be an object, not {kind}",
     "dict_type": "must be an object, not {kind}",
     "model_type": "must be an object, not {kind}",
     "literal_error": "must be {expected}",

@@ -93,7 +93,8 @@ def read_result(data: JSONObject, source: Source) -> Result:
     try:
         result = Result.model_validate({**data, "path": source.name, "name": source.name})
     except ValidationError as error:
-        raise source.invalid(f"{error_message(error)}; correct it, or run its command again") from None
+        fault = error_message(error).removesuffix("; add it")
+        raise source.invalid(f"{fault}; correct it, or run its command again") from None
     is_empty_shard = result.setting("shard") is not None and not result.missing
     if result.problems == {} and not is_empty_shard:  # a shard may have no sample, or none that can be judged
         raise source.invalid("'problems' is empty: no sample was judged; run its command again")
