@@ -70,7 +70,9 @@ class Prices:
         """US dollars for some tokens; ``None`` if the prompt or the generated tokens were not counted."""
         if usage.prompt is None or usage.completion is None:
             return None
-        discount = 0.0 if self.cached is None else (usage.cached or 0) * (self.prompt - self.cached)
+        read, written = usage.cached or 0, usage.cache_write or 0
+        uncached = max(0, usage.prompt - read - written)  # some gateways leave the cache out of the prompt's count
+        read_price = self.prompt if self.cached is None else self.cached
         write_price = 1.25 * self.prompt if self.cache_write is None else self.cache_write
-        surcharge = (usage.cache_write or 0) * (write_price - self.prompt)
-        return (usage.prompt * self.prompt - discount + surcharge + usage.completion * self.completion) / 1_000_000
+        prompt = uncached * self.prompt + read * read_price + written * write_price
+        return (prompt + usage.completion * self.completion) / 1_000_000

@@ -199,6 +199,13 @@ def test_cost_by_hand() -> None:
     }  # fmt: skip
 
 
+def test_more_cached_tokens_than_prompt_tokens_give_no_negative_cost() -> None:
+    one = judged("a", 0, A)
+    one = replace(one, sample=replace(one.sample, cached_tokens=2000))
+    found = report([problem("a")], [one], prices=Prices(3.0, 10.0, cached=0.3))
+    assert to_json(found)["cost"]["total"] == pytest.approx(700e-6)
+
+
 def test_a_cost_that_is_not_known_is_null() -> None:
     assert to_json(report([problem("a")], [judged("a", 0, A)]))["cost"] is None
     uncounted = to_json(report([problem("a")], [judged("a", 0, A, n_tokens=None)], prices=Prices(1.0, 0.0)))["cost"]
