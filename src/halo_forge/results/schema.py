@@ -116,7 +116,7 @@ class ProblemCount(_ResultModel):
 
 def group_names(problems: Mapping[str, ProblemCount], names: Iterable[str]) -> list[str]:
     """The group of each of the named problems. A problem without a group is a group of its own."""
-    return [problems[name].group or name for name in names]
+    return [problems[name].group or f"\0{name}" for name in names]  # a group may be named like a problem
 
 
 class CategoryCount(_ResultModel):

@@ -206,6 +206,11 @@ def test_more_cached_tokens_than_prompt_tokens_give_no_negative_cost() -> None:
     assert to_json(found)["cost"]["total"] == pytest.approx(700e-6)
 
 
+def test_a_problem_does_not_join_the_group_that_is_named_like_it() -> None:
+    found = report([problem("a"), replace(problem("b"), group="a")], [judged("a", 0, A), judged("b", 0, A)])
+    assert found.intervals.groups == 2
+
+
 def test_a_cost_that_is_not_known_is_null() -> None:
     assert to_json(report([problem("a")], [judged("a", 0, A)]))["cost"] is None
     uncounted = to_json(report([problem("a")], [judged("a", 0, A, n_tokens=None)], prices=Prices(1.0, 0.0)))["cost"]
