@@ -156,7 +156,7 @@ class TokenCount(_ResultModel):
     thinking: Count | None = None
     """completion tokens that belong to thinking"""
     thinking_cut: Count = 0
-    """samples that ended, for any reason, before their thinking did and so have no answer"""
+    """samples that have only thinking and no answer, unless a content filter ended them"""
     estimated: Count = _omitted_if_empty(0)
     """samples whose tokens, and so their cost, are estimates, because their stream was closed"""
     unscored: Count = _omitted_if_empty(0)
@@ -266,7 +266,7 @@ class Timing(_ResultModel):
     generation_time: Amount | None = None
     """null if the samples came from a file"""
     verification_time: Amount | None = None
-    """the time in which at least one sample was being judged"""
+    """the time in which at least one sample was being judged, without verdicts that were replaced since"""
     verification_span: Amount | None = _omitted_if_none()
     """from the start of the first judging to the last verdict, including the waits for the model"""
     load_time: Amount | None = _omitted_if_none()
@@ -456,7 +456,7 @@ class Result(_ResultModel):
     missing_modules: dict[str, Count] = {}
     """number of Python samples that failed because a module is not installed, by its name"""
     answered_by: dict[str, Count] = {}
-    """number of samples by the model that a server's replies name"""
+    """number of judged samples by the model that a server's replies name"""
     caveats: Annotated[tuple[Caveat, ...], AfterValidator(_caveats_without_home)] = ()
     """reasons why the score may not reflect the model's skill; empty for a clean run"""
     warnings: Annotated[tuple[str, ...], AfterValidator(without_home)] = ()
