@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Sequence
 from dataclasses import fields
 from enum import Enum
 
@@ -15,6 +16,7 @@ from halo_forge.results.tries import first_try
 from halo_forge.solvers.conversation import conversation
 from halo_forge.types import JSONObject, Outcome
 from halo_forge.types.episode import Episode
+from halo_forge.types.plan import total
 
 _OMITTED_FIELDS = ("token_ids", "program", "episode")  # not useful in a table, and token_ids would be most of its size
 
@@ -27,11 +29,11 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     if not later_tries:  # so their files are not needed
         result = result.model_copy(update={"later_tries": {}, "run": result.run | {"tries": 1}})
     evidence = evidence_of(result, max_chars=sys.maxsize)
-    if evidence.gaps:
+    if gap := next(iter(evidence.gaps), None) or _sign_of_later_run(result, evidence.answers):
         if result.unfinished is None and not os.path.exists(result.path):
             raise ResultFileError(f"{quote_path(result.path)} is not found; if you have changed directory, go back")
         advice = "For records, copy all files of the run, or run it again"
-        raise ResultFileError(f"{quote_path(result.path)}: {evidence.gaps[0]} {advice}")
+        raise ResultFileError(f"{quote_path(result.path)}: {gap} {advice}")
 
     records = []
     for answer in evidence.answers:
@@ -42,6 +44,19 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     # A result that was read from the samples' file also counts the problems that the last command has left out.
     positions = {name: position for position, name in enumerate({**evidence.problems, **(result.problems or {})})}
     return sorted(records, key=lambda record: (positions[record["problem_id"]], record["index"]))
+
+
+def _sign_of_later_run(result: Result, answers: Sequence[StoredAnswer]) -> str | None:
+    """A message if the tokens or the later passes differ, as after a run whose first tries have the same counts."""
+    if result.unfinished or result.total_unscored or result.total_missing:  # resuming adds to such a result
+        return None
+    later = [try_ for answer in answers for try_ in answer.later]
+    tokens = total(try_.sample.n_tokens for try_ in (*answers, *later) if try_.verdict.score is not None)
+    has_same_tokens = total(try_.completion_tokens for try_ in result.all_tries.values()) in (None, tokens)
+    later_passes = sum(try_.passed for try_ in result.later_tries.values())
+    if has_same_tokens and sum(try_.verdict.passed for try_ in later) == later_passes:
+        return None
+    return "The samples do not belong to this result: their tokens or their later tries differ."
 
 
 def _record(answer: StoredAnswer, problem: StoredProblem | None) -> JSONObject:

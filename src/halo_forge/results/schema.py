@@ -595,7 +595,7 @@ class Result(_ResultModel):
 
         Raises:
             ResultFileError: those files are missing or damaged, or a later run has replaced them. That goes unnoticed
-                if each problem has as many samples and passes as before.
+                if the numbers of samples, passes and tokens are the same as before.
         """
         read = resolve_name("halo_forge.results.records:records_of")  # by name, because that module imports this one
         records: list[JSONObject] = read(self, later_tries=later_tries)

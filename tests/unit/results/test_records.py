@@ -19,7 +19,7 @@ from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.inspecting import overview_of, samples_in, samples_of
-from halo_forge.results.schema import AgentCount, LaterTry, ProblemCount, Result, RunState, Unfinished
+from halo_forge.results.schema import AgentCount, LaterTry, ProblemCount, Result, RunState, TokenCount, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Feedback, Language, Outcome, Problem
@@ -174,7 +174,7 @@ def test_a_file_of_tries_that_is_cut_off_is_noticed_in_records_and_by_show(resul
     with RunStore.open(tmp_path / "x.json", IDENTITY) as store, store.open_try(result.feedback, 2) as second:
         for name in COUNTS:
             judge(second, sample(0, name), Outcome.ACCEPTED)
-    copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=2)}})
+    copied = result.model_copy(update={"later_tries": {2: LaterTry(samples=2, passed=2)}})
     assert len(copied.records(later_tries=True)) == 4
 
     second.files.samples.write_bytes(second.files.samples.read_bytes()[:-20])
@@ -199,6 +199,20 @@ def test_the_records_and_the_evidence_lack_the_problems_that_a_later_run_has_add
         judge(store, sample(0, "r"), Outcome.ACCEPTED)
     assert [record["problem_id"] for record in result.records()] == ["p", "q"]
     assert [answer.sample.problem_id for answer in evidence_of(result).answers] == ["p", "q"]
+
+
+def test_a_later_run_with_the_same_passes_is_noticed_by_its_tokens(result: Result) -> None:
+    assert len(result.model_copy(update={"tokens": TokenCount(completion=6)}).records()) == 2
+    with pytest.raises(ResultFileError, match="do not belong to this result"):
+        result.model_copy(update={"tokens": TokenCount(completion=7)}).records()
+
+
+def test_a_later_run_is_noticed_by_the_passes_of_its_later_tries(result: Result, tmp_path: Path) -> None:
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store, store.open_try(result.feedback, 2) as second:
+        judge(second, sample(0, "p"), Outcome.WRONG_ANSWER)
+    earlier = result.model_copy(update={"later_tries": {2: LaterTry(samples=1, passed=1)}})
+    with pytest.raises(ResultFileError, match="do not belong to this result"):
+        earlier.records(later_tries=True)
 
 
 def test_an_estimated_pass_solves_no_problem(result: Result) -> None:
