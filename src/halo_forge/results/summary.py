@@ -254,7 +254,7 @@ class Summary:
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
             agent=self._episodes.count(),
             tokens=tokens,
-            cost=None if prices is None else cost_of(totals.usage, solved, prices),
+            cost=None if prices is None else _cost_of(totals.usage, solved, prices),
             hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
             intervals=Intervals(
                 groups=None if groups is None else len(set(groups)),
@@ -267,7 +267,7 @@ class Summary:
             common_failure=self._failures.most_common(has_options=has_sampling_options(run)),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
-            judged_by=judged_by([tally.problem for tally in scored or tallies]),
+            judged_by=_judged_by(scored or tallies),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems=problems,
             run=run,
@@ -340,10 +340,9 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
     return sum(rates) / len(rates) if rates else None
 
 
-def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
+def _judged_by(tallies: Sequence[_Tally]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
-    facts = (ProblemFacts.of(problem) if isinstance(problem, Problem) else problem for problem in problems)
-    kinds = {"tests" if problem.has_tests else "compile" for problem in facts}
+    kinds = {"tests" if tally.problem.has_tests else "compile" for tally in tallies}
     return "mixed" if len(kinds) > 1 else next(iter(kinds), "tests")
 
 
@@ -361,7 +360,7 @@ def _by_category(scored: Sequence[_Tally]) -> dict[str, CategoryCount]:
     }
 
 
-def cost_of(usage: Usage, solved: int, prices: Prices) -> Cost:
+def _cost_of(usage: Usage, solved: int, prices: Prices) -> Cost:
     """Cost of all samples. A total is ``None`` if a token count is missing, even if that kind of token costs 0."""
     total = prices.cost(usage)
     return Cost(
