@@ -9,6 +9,7 @@ If the content is invalid, the readers raise the `UserError` subclass that their
 from __future__ import annotations
 
 import json
+import math
 import re
 from dataclasses import dataclass
 from pathlib import Path
@@ -106,7 +107,7 @@ class _LineCounts:
     n: int = 0  # judged samples
     c: int = 0  # samples that passed
     compiled: int | None = 0
-    first_index: int | None = None  # of the first sample
+    first_index: float = math.inf  # of the first sample
     first_passed: bool = False
 
 
@@ -132,10 +133,9 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         tally = tallies.setdefault(name, _LineCounts())
         tally.n += 1
         tally.c += passed
-        position = _read_index(record)
         # A run writes samples in the order in which they were judged, so the first sample need not be the first line.
-        if tally.first_index is None or position < tally.first_index:
-            tally.first_index, tally.first_passed = position, passed
+        if (index := _read_index(record)) < tally.first_index:
+            tally.first_index, tally.first_passed = index, passed
         tally.compiled = _add_if_known(tally.compiled, record.data.get("compiled"), at_most=1)
 
     if not tallies:
