@@ -8,10 +8,13 @@ from __future__ import annotations
 
 import os
 import shlex
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from halo_forge._util.files import stem
+from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
 from halo_forge.results.schema import Result
 from halo_forge.types import Caveat
@@ -80,12 +83,13 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     condition = ", if that was benchmark run" if "sampling" in result.run else ""  # a training has no --rejudge
     repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
-    prompts = _prompts_argument([result, *compared])
+    prompts = _prompts_argument(result, compared)
     arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
     if os.path.exists(output):  # `benchmark score` would resume it, and keep verdicts that may be outdated too
         arguments.append("--fresh")
-    # `benchmark score` knows only the first try, and judges every sample of the file.
-    if result.max_tries > 1 or _has_other_samples(result, samples) or not all(map(str.isprintable, arguments)):
+    # `benchmark score` knows only the first try, judges every sample of the file, and gives no shard to merge.
+    gives_other_result = result.max_tries > 1 or _has_other_samples(result, samples) or "shard" in result.run
+    if gives_other_result or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
     return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
@@ -93,7 +97,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
 
 def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
-    path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
+    path = with_home(source_result) if isinstance(source_result, str) else result.path
     results = (path, os.path.realpath(path))  # `path` may be a link such as "latest.json", or "x.samples.jsonl.gz"
     files = (*(name.removesuffix(".json") + _SAMPLES for name in results), path)
     return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
@@ -102,14 +106,26 @@ def _samples_file(result: Result) -> str | None:
 def _has_other_samples(result: Result, samples: str) -> bool:
     """Whether the file also has samples that only an earlier command asked for."""
     with suppress(OSError), open(samples, "rb") as lines:
-        return bool(result.outcomes) and sum(1 for _ in lines) > result.samples.total + result.unscored
+        # Counted apart, because a problem that cannot be judged has unscored samples without any lines.
+        is_unscored = Counter(b'"outcome": "judge_error"' in line for line in lines)
+        has_more = is_unscored[False] > result.samples.total or is_unscored[True] > result.unscored
+        return bool(result.outcomes) and has_more
     return False
 
 
-def _prompts_argument(compared: Sequence[Result]) -> str:
+def _prompts_argument(result: Result, compared: Sequence[Result]) -> str:
     """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
-    recorded = (prompts for other in compared if isinstance(prompts := other.setting("prompts"), str))
-    return os.path.expanduser(next(recorded, "SET"))
+    for other in (result, *compared):
+        if isinstance(recorded := other.setting("prompts"), str) and _hashes(result) <= _hashes(other):
+            prompts = with_home(recorded)
+            is_file = stem(prompts) != os.path.basename(prompts)
+            if not is_file or os.path.exists(prompts):  # the run may have had another working directory
+                return prompts
+    return "SET"
+
+
+def _hashes(result: Result) -> set[str]:
+    return {count.hash for count in (result.problems or {}).values() if count.hash is not None}
 
 
 def judging_options(result: Result) -> Iterator[str]:
@@ -124,6 +140,6 @@ def judging_options(result: Result) -> Iterator[str]:
         if isinstance(value, bool):
             yield option_of(name if value else f"no_{name}")
         elif isinstance(value, list):  # with "=", because flags start with a hyphen
-            yield f"{option_of(name)}={shlex.join(map(str, value))}"
+            yield f"{option_of(name)}={shlex.join(with_home(str(item)) for item in value)}"
         elif value is not None:
             yield from (option_of(name), str(value))

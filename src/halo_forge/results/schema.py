@@ -116,7 +116,7 @@ class ProblemCount(_ResultModel):
 
 def group_names(problems: Mapping[str, ProblemCount], names: Iterable[str]) -> list[str]:
     """The group of each of the named problems. A problem without a group is a group of its own."""
-    return [problems[name].group or name for name in names]
+    return [problems[name].group or f"\0{name}" for name in names]  # a group may be named like a problem
 
 
 class CategoryCount(_ResultModel):
@@ -156,7 +156,7 @@ class TokenCount(_ResultModel):
     thinking: Count | None = None
     """completion tokens that belong to thinking"""
     thinking_cut: Count = 0
-    """samples that ended, for any reason, before their thinking did and so have no answer"""
+    """samples that have only thinking and no answer, unless a content filter ended them"""
     estimated: Count = _omitted_if_empty(0)
     """samples whose tokens, and so their cost, are estimates, because their stream was closed"""
     unscored: Count = _omitted_if_empty(0)
@@ -266,7 +266,7 @@ class Timing(_ResultModel):
     generation_time: Amount | None = None
     """null if the samples came from a file"""
     verification_time: Amount | None = None
-    """the time in which at least one sample was being judged"""
+    """the time in which at least one sample was being judged, without verdicts that were replaced since"""
     verification_span: Amount | None = _omitted_if_none()
     """from the start of the first judging to the last verdict, including the waits for the model"""
     load_time: Amount | None = _omitted_if_none()
@@ -456,7 +456,7 @@ class Result(_ResultModel):
     missing_modules: dict[str, Count] = {}
     """number of Python samples that failed because a module is not installed, by its name"""
     answered_by: dict[str, Count] = {}
-    """number of samples by the model that a server's replies name"""
+    """number of judged samples by the model that a server's replies name"""
     caveats: Annotated[tuple[Caveat, ...], AfterValidator(_caveats_without_home)] = ()
     """reasons why the score may not reflect the model's skill; empty for a clean run"""
     warnings: Annotated[tuple[str, ...], AfterValidator(without_home)] = ()
@@ -595,7 +595,7 @@ class Result(_ResultModel):
 
         Raises:
             ResultFileError: those files are missing or damaged, or a later run has replaced them. That goes unnoticed
-                if each problem has as many samples and passes as before.
+                if the numbers of samples, passes and tokens are the same as before.
         """
         read = resolve_name("halo_forge.results.records:records_of")  # by name, because that module imports this one
         records: list[JSONObject] = read(self, later_tries=later_tries)

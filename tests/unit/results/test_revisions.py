@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.comparison import leaderboard
 from halo_forge.comparison.checks import setting_differences
+from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import how_to_judge_again, other_revision
 from halo_forge.results.schema import ProblemCount, Result, SampleCount
 from halo_forge.version import JUDGE_REVISION
@@ -45,7 +46,8 @@ def test_a_result_on_its_own_gets_no_caveat() -> None:
 @pytest.fixture
 def stored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "my run.samples.jsonl").touch()
+    for name in ("my run.samples.jsonl", "own.jsonl", "other.jsonl", "a.jsonl"):
+        (tmp_path / name).touch()
     return "my run.json"
 
 
@@ -97,10 +99,13 @@ def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored
     assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
 
 
+@pytest.mark.parametrize("unscored", [0, 2])  # as of a problem that cannot be judged
 @pytest.mark.parametrize(("lines", "has_command"), [(1, True), (2, False)])
-def test_there_is_no_command_that_would_judge_other_samples_too(stored: str, lines: int, has_command: bool) -> None:
+def test_there_is_no_command_that_would_judge_other_samples_too(
+    stored: str, lines: int, unscored: int, has_command: bool
+) -> None:
     Path("my run.samples.jsonl").write_text("{}\n" * lines)
-    counts = {"outcomes": {"accepted": 1}, "samples": SampleCount(total=1)}
+    counts = {"outcomes": {"accepted": 1}, "samples": SampleCount(total=1), "unscored": unscored}
     old = result(0, path=stored, sampling={}).model_copy(update=counts)
     assert ("benchmark score" in how_to_judge_again(old, [])) == has_command
 
@@ -121,3 +126,37 @@ def test_the_tests_before_and_after_a_training_are_unlike_if_their_judges_differ
     assert setting_differences([after, after]) == []
     (difference,) = setting_differences([before, after])
     assert "an earlier release's judge in baseline.json" in difference
+
+
+def test_the_command_has_the_home_directory_in_flags(stored: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", "/home/ada")
+    old = result(0, path=stored, compile_flags=["-I/home/ada/include", "-DALL=~0"])
+    assert old.setting("compile_flags") == ["-I~/include", "-DALL=~0"]
+    assert "-I/home/ada/include " in how_to_judge_again(old, [])
+    assert "-DALL=~0" in how_to_judge_again(old, [])
+
+
+def test_a_shard_gets_no_command_whose_result_could_not_be_merged(stored: str) -> None:
+    shard = result(0, path=stored, shard={"number": 1, "count": 2})
+    assert how_to_judge_again(shard, []) == "to judge it again, repeat its command with --fresh"
+
+
+def test_the_command_names_no_file_of_problems_that_is_not_here(stored: str) -> None:
+    assert "--prompts SET " in how_to_judge_again(result(0, path=stored, prompts="elsewhere.jsonl"), [])
+
+
+@pytest.mark.parametrize(("digest", "prompts"), [("1", "other.jsonl"), ("2", "SET")])
+def test_the_command_takes_another_results_set_only_if_it_has_the_same_problems(
+    stored: str, digest: str, prompts: str
+) -> None:
+    old = result(0, path=stored).model_copy(update={"problems": {"p": ProblemCount(n=1, c=1, hash="1")}})
+    other = old.model_copy(
+        update={"problems": {"p": ProblemCount(n=1, c=1, hash=digest)}, "run": {"prompts": "other.jsonl"}}
+    )
+    assert f"--prompts {prompts} " in how_to_judge_again(old, [old, other])
+
+
+def test_only_a_run_of_benchmark_score_is_told_to_start_over() -> None:
+    (scored,), (lines,) = caveats_of(result(0, NOW, samples_file={})), caveats_of(result(0, NOW))
+    assert "--fresh" in scored.advice
+    assert lines.advice == "give the samples to benchmark score"
