@@ -120,7 +120,7 @@ def find_fences(text: str) -> list[Fence]:
 def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> BlockExtent:
     """The extent of the block that fence ``i - 1`` opens. Without a language, the block is a document or data."""
     end = _closing_fence(text, fences, i, language)
-    if end is not None and not _has_known_tag(fences[end]):  # closed on a line of its own
+    if end is not None and not _known_tag(fences[end]):  # closed on a line of its own
         return BlockExtent(end=fences[end].start(), after=fences[end].end(), next_fence=end + 1)
     if language is not None and i < len(fences) and _closes_after_code(fences[i - 1], fences[i], language):
         return BlockExtent(end=fences[i].start("mark"), after=fences[i].end(), next_fence=i + 1)
@@ -137,8 +137,8 @@ def read_block(text: str, fences: list[Fence], i: int, language: Language | None
 
 def labels(text: str) -> list[Language]:
     """The languages that the fences of a text name, in their order."""
-    tags = (_tag(fence["info"]) for fence in find_fences(text))
-    return [NAMES[tag] for tag in tags if tag in NAMES]
+    tags = (_known_tag(fence) for fence in find_fences(text))
+    return [tag for tag in tags if isinstance(tag, Language)]
 
 
 def dedent(body: str, margin: str) -> str:
@@ -149,17 +149,16 @@ def dedent(body: str, margin: str) -> str:
     return "\n".join(line[len(margin) :] for line in lines)
 
 
-def _has_known_tag(fence: Fence) -> bool:
-    """Whether a fence has a known tag, so that it opens a block. "```" and "``` Now compile it." may close one."""
-    return _tag(fence["info"]) in NAMES or _tag(fence["info"]) in TEXT_TAGS
+def _known_tag(fence: Fence) -> str | None:
+    """The language or the kind of text that a fence names: Python for ``py``, ``{.py}``, ``language-py`` or ``a.py``.
 
-
-def _tag(info: str) -> str:
-    """The tag in the text after a fence mark: ``py`` for ``py``, ``{.py}``, ``language-py`` or ``main.py``."""
-    words = info.split(None, 1)
+    A fence with a known tag opens a block. "```" and "``` Now compile it." have none, and may close one.
+    """
+    words = fence["info"].split(None, 1)
     word = re.split(r"[:,({]", words[0].strip("{}.").lower(), maxsplit=1)[0] if words else ""
     word = word.removeprefix("language-").removeprefix("lang-")
-    return word if word in NAMES else word.rpartition(".")[2]
+    tag = word.rpartition(".")[2]
+    return tag if tag in TEXT_TAGS else NAMES.get(tag)
 
 
 def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
@@ -168,11 +167,9 @@ def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
     code_pattern = CERTAIN_CODE[language.info.syntax]
     if not info or code_pattern.match(info):
         return None, info
-    tag = _tag(info)
     rest = info.partition(" ")[2]
-    known = NAMES.get(tag) or (tag if tag in TEXT_TAGS else None)
     has_code = code_pattern.match(rest) or rest.endswith(fence["mark"])  # ```python print(1)```
-    return known, rest if has_code else ""
+    return _known_tag(fence), rest if has_code else ""
 
 
 def opening_indent(fence: Fence) -> str | None:
@@ -183,7 +180,7 @@ def opening_indent(fence: Fence) -> str | None:
         return " " * len(fence["prefix"])
     # "Here it is: ```cpp" at the end of a line of prose opens a block, "put it between ```cpp and ```" does not.
     word_count = len(fence["info"].split())
-    opens = (word_count == 1 and _has_known_tag(fence)) or (word_count == 0 and fence["prefix"].rstrip().endswith(":"))
+    opens = (word_count == 1 and _known_tag(fence)) or (word_count == 0 and fence["prefix"].rstrip().endswith(":"))
     return "" if opens else None
 
 
@@ -209,7 +206,7 @@ def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | 
 
     mark = fences[i - 1]["mark"]
     end = closed_by(mark)
-    if len(mark) > 3 and (end is None or _has_known_tag(fences[end])):  # a tagged fence opens the next block
+    if len(mark) > 3 and (end is None or _known_tag(fences[end])):  # a tagged fence opens the next block
         return closed_by(mark[:3])
     return end
 
@@ -217,7 +214,7 @@ def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | 
 def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
     """The index of the fence that closes a block of text or data. Indented or paired fences are part of its text."""
     margin = _indent(fences[i - 1])
-    has_nested_blocks = _tag(fences[i - 1]["info"]) in _MARKDOWN
+    has_nested_blocks = _known_tag(fences[i - 1]) in _MARKDOWN
     nested_fences: list[str] = []  # the marks of the open code blocks inside the document
     for k in range(i, len(fences)):
         fence = fences[k]
@@ -318,7 +315,7 @@ def _skip_literal(
 
 def _is_only_text(fence: Fence, margin: int) -> bool:
     """Whether a line with a fence mark is indented, or has other words, so that it neither opens nor closes a block."""
-    has_words = len(fence["info"].split()) > 1 and not _has_known_tag(fence)
+    has_words = len(fence["info"].split()) > 1 and not _known_tag(fence)
     return has_words or _indent(fence) >= margin + _CODE_INDENT
 
 
