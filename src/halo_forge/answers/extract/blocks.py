@@ -119,7 +119,8 @@ def find_fences(text: str) -> list[Fence]:
 
 def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> BlockExtent:
     """The extent of the block that fence ``i - 1`` opens. Without a language, the block is a document or data."""
-    end = _closing_fence(text, fences, i, language)
+    start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
+    end = _closing_fence(text, fences, i, language, mark)
     if end is not None and not _known_tag(fences[end]):  # closed on a line of its own
         return BlockExtent(end=fences[end].start(), after=fences[end].end(), next_fence=end + 1)
     if language is not None and i < len(fences) and _closes_after_code(fences[i - 1], fences[i], language):
@@ -128,7 +129,6 @@ def read_block(text: str, fences: list[Fence], i: int, language: Language | None
         return BlockExtent(end=fences[end].start(), after=fences[end].start(), next_fence=end)
 
     # The block takes the rest of the text.
-    start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
     body = text[start:].rstrip()
     closed = body.endswith((mark[:3], "\n``"))  # at the end of a line of code, or too short
     content_end = start + len(body.rstrip(mark[0])) if closed else len(text)
@@ -193,21 +193,17 @@ def _closes_unfenced_code(fences: list[Fence], i: int) -> bool:
     return len(untagged) % 2 == 1
 
 
-def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | None) -> int | None:
-    """The index of the fence that closes the block opened by fence ``i - 1``; None if there is none.
+def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | None, mark: str) -> int | None:
+    """The index of the fence that closes the block that fence ``i - 1`` opens with `mark`; None if there is none.
 
     A fence that is shorter than the opening one counts only if no other fence closes the block.
     """
-
-    def closed_by(mark: str) -> int | None:
-        if language is None:
-            return _end_of_document(fences, i, mark)
-        return _end_of_block(text, fences, i, fences[i - 1].end(), language, mark)
-
-    mark = fences[i - 1]["mark"]
-    end = closed_by(mark)
+    if language is None:
+        end = _end_of_document(fences, i, mark)
+    else:
+        end = _end_of_block(text, fences, i, fences[i - 1].end(), language, mark)
     if len(mark) > 3 and (end is None or _known_tag(fences[end])):  # a tagged fence opens the next block
-        return closed_by(mark[:3])
+        return _closing_fence(text, fences, i, language, mark[:3])
     return end
 
 
