@@ -271,20 +271,18 @@ def _end_of_block(text: str, fences: list[Fence], i: int, start: int, language: 
     The code begins at the offset `start`. `mark` is empty if no fence has opened it, so that any fence ends it.
     """
     margin = _indent(fences[i - 1]) if mark else 0
-    while i < len(fences):
-        after_literal = None
-        if not fences[i]["prefix"].strip() and fences[i]["mark"].startswith(mark):
-            after_literal = _skip_literal(text, fences, i, start, language, margin)
+    for k in range(i, len(fences)):
+        fence = fences[k]
+        if fence.start() >= start and not fence["prefix"].strip() and fence["mark"].startswith(mark):
+            after_literal = _skip_literal(text, fences, k, start, language, margin)
             if after_literal is None:
-                return i
-        start, i = after_literal or (start, i + 1)
+                return k
+            start = after_literal
     return None
 
 
-def _skip_literal(
-    text: str, fences: list[Fence], i: int, start: int, language: Language, margin: int
-) -> tuple[int, int] | None:
-    """The end of the literal that contains fence ``i``, and the index of the next fence; None if there is no literal.
+def _skip_literal(text: str, fences: list[Fence], i: int, start: int, language: Language, margin: int) -> int | None:
+    """The end of the literal that contains fence ``i``; None if there is no literal.
 
     A literal that was left open by mistake must not swallow the rest of the answer. So a literal has to end, and the
     backtick fences in it have to form pairs, unless none of them could open or close a block at this `margin`. (Tildes
@@ -305,7 +303,7 @@ def _skip_literal(
         if end := end_of_literal(opening, language, fences[k].end(), stop):
             # Python's strings are scanned exactly, so a block that ended at its one fence could not be valid.
             is_last_lone_fence = language is Language.PYTHON and k == i and k + 2 >= len(fences)
-            return (end, k + 1) if are_paired or are_all_text or is_last_lone_fence else None
+            return end if are_paired or are_all_text or is_last_lone_fence else None
     return None
 
 
