@@ -186,21 +186,19 @@ def without_special_tokens(text: str, language: Language) -> str:
     for token in _FENCE_OR_TOKEN.finditer(text):
         if token.start() < scan_from:
             continue
+        code_start, scan_from = scan_from, token.end()
         if token["fence"]:
-            scan_from = token.end()
             fence_count += 1
             continue
 
         # Skip a token that is ordinary text.
         if _is_quoted(text, token):
-            scan_from = token.end()
             continue
         in_fence = fence_count % 2 == 1
         may_be_code = in_fence or fence_count == 0
-        if may_be_code and (end := _end_of_literal_around(text, scan_from, token, language)) is not None:
+        if may_be_code and (end := _end_of_literal_around(text, code_start, token, language)) is not None:
             scan_from = end
             continue
-        scan_from = token.end()
         if token["done"] and not saw_begin_mark and _line_around(text, token)[0].strip():
             continue  # this is code, such as: states = [DONE]
 
