@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import suppress
 from enum import IntEnum
 from functools import lru_cache
@@ -192,9 +192,9 @@ def _conditions_for_program(codes: list[Code], has_input: bool) -> Iterator[_Con
     yield lambda code: code.is_program
 
 
-def is_finished_code(code: Code, name: str | None) -> bool:
+def is_finished_code(code: Code, name: str | None, earlier: Iterable[Code] = ()) -> bool:
     """Whether a block is real code that lacks nothing, such as the body of the function `name`."""
-    return not _is_auxiliary(code) and not _is_incomplete(code, name, [])
+    return not _is_auxiliary(code) and not _is_incomplete(code, name, earlier)
 
 
 def _is_auxiliary(code: Code) -> bool:
@@ -208,7 +208,7 @@ def _is_auxiliary(code: Code) -> bool:
     return all(_SETUP_LINE.match(line) for line in code.text.split("\n") if line.strip())
 
 
-def _is_incomplete(code: Code, name: str | None, earlier: list[Code]) -> bool:
+def _is_incomplete(code: Code, name: str | None, earlier: Iterable[Code]) -> bool:
     """Whether a block lacks code: the body of function `name`, its end, or parts that it omits on purpose."""
     if code.masked.count("{") > code.masked.count("}"):
         is_cut = not code.closed or code.lines[-1][0].isspace()  # it ends with an indented line, inside the braces
@@ -286,9 +286,7 @@ def _apply_updates(code: Code, later: list[Code]) -> Code:
     updates = [
         block.parts()
         for block in islice(versions, _MAX_CANDIDATES)
-        if block.rank <= code.rank
-        and not _is_auxiliary(block)
-        and not _is_incomplete(block, block.last_defined(block.defined), [code])
+        if block.rank <= code.rank and is_finished_code(block, block.last_defined(block.defined), [code])
     ]
     if not updates:
         return code
