@@ -10,10 +10,10 @@ import secrets
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Literal, overload
+from typing import TYPE_CHECKING, Any, Literal, Unpack, overload
 
 from halo_forge.api import signatures
-from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts
+from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts, SuiteFile, SuiteKeywords
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.errors import UserError, options_to_keywords, reword_options_in_errors
 from halo_forge.models.function import ModelFunction
@@ -149,27 +149,11 @@ def decide(
 
 
 @overload
-def suite(
-    file: PathLike | Mapping[str, Any],
-    *,
-    output: PathLike | None = None,
-    html: PathLike | None = None,
-    fresh: bool = False,
-    rejudge: bool = False,
-    dry_run: Literal[False] = False,
-) -> SuiteResult: ...
+def suite(file: SuiteFile, *, dry_run: Literal[False] = False, **options: Unpack[SuiteKeywords]) -> SuiteResult: ...
 @overload
+def suite(file: SuiteFile, *, dry_run: Literal[True], **options: Unpack[SuiteKeywords]) -> DryRun: ...
 def suite(
-    file: PathLike | Mapping[str, Any],
-    *,
-    output: PathLike | None = None,
-    html: PathLike | None = None,
-    fresh: bool = False,
-    rejudge: bool = False,
-    dry_run: Literal[True],
-) -> DryRun: ...
-def suite(
-    file: PathLike | Mapping[str, Any],
+    file: SuiteFile,
     *,
     output: PathLike | None = None,
     html: PathLike | None = None,

@@ -11,7 +11,7 @@ import inspect
 import os
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args, overload
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypedDict, TypeVar, get_args, overload
 
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
 from halo_forge.models.function import ModelFunction
@@ -30,9 +30,17 @@ PathLike = str | os.PathLike[str]
 Prompts = PathLike | Iterable[Mapping[str, Any]]
 Contender = PathLike | ModelFunction | Result  # one of the two models that `decide` compares
 Exported = PathLike | Result  # a source for `export`
+SuiteFile = PathLike | Mapping[str, Any]
 _Keywords = ParamSpec("_Keywords")
 _Function = TypeVar("_Function")
 _Decorator = Callable[[Callable[..., Any]], _Function]
+
+
+class SuiteKeywords(TypedDict, total=False):
+    output: PathLike | None
+    html: PathLike | None
+    fresh: bool
+    rejudge: bool
 
 
 class _RunFunction(Protocol[_Keywords]):
