@@ -12,7 +12,7 @@ from pathlib import Path
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import UserError, first_line
 
-_log = logging.getLogger(__name__)
+_warn_once = functools.cache(logging.getLogger(__name__).warning)
 
 _LEFTOVER_GLOB = "*.*.incomplete"  # older clients use no random part, and resume their files
 _DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -75,13 +75,8 @@ def warn_about_partial_downloads(repository: str, kind: str = "model") -> None:
     folder = Path(HF_HUB_CACHE, f"{kind}s--{repository.replace('/', '--')}", "blobs")
     with contextlib.suppress(OSError):  # a running download may rename its file at any moment
         if size := sum(file.stat().st_size for file in folder.glob(_LEFTOVER_GLOB)):
-            _warn_once(folder, format_bytes(size))
-
-
-@functools.cache
-def _warn_once(folder: Path, size: str) -> None:
-    _log.warning(
-        "unfinished downloads take %s, and cannot be resumed; unless one is still running, delete %s",
-        size,
-        folder / _LEFTOVER_GLOB,
-    )
+            _warn_once(
+                "unfinished downloads take %s, and cannot be resumed; unless one is still running, delete %s",
+                format_bytes(size),
+                folder / _LEFTOVER_GLOB,
+            )
