@@ -76,8 +76,7 @@ class Child(Closeable):
             if self._is_closed:
                 return
             self._is_closed = True
-        _pipes.discard(self._pipe)
-        os.close(self._pipe)
+        _release_pipe(self._pipe)
         self._watchdog.wait()
         with suppress(ChildProcessError):  # reap the group's orphans, which we adopt if we have opened a sandbox
             while True:
@@ -104,22 +103,21 @@ def _start_watchdog(grace_s: int) -> tuple[subprocess.Popen[bytes], int]:
     """Start a watchdog shell in a new process group, and return it with the writing end of its pipe."""
     read_fd, write_fd = os.pipe()
     _pipes.add(write_fd)
-    try:
+    with open(read_fd, "rb") as read_end, on_failure(lambda: _release_pipe(write_fd)):
         watchdog = subprocess.Popen(
             ["/bin/sh", "-c", _WATCHDOG_SCRIPT, "halo-forge-watchdog", str(grace_s)],
-            stdin=read_fd,
+            stdin=read_end,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             cwd="/",
             process_group=0,
         )
-    except BaseException:
-        _pipes.discard(write_fd)
-        os.close(write_fd)
-        raise
-    finally:
-        os.close(read_fd)
     return watchdog, write_fd
+
+
+def _release_pipe(write_fd: int) -> None:
+    _pipes.discard(write_fd)
+    os.close(write_fd)
 
 
 def after_fork(function: Callable[[], None]) -> Callable[[], None]:
