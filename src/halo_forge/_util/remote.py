@@ -26,6 +26,7 @@ from weakref import WeakValueDictionary
 
 from halo_forge import errors
 from halo_forge._util.child import Child, after_fork, python_module
+from halo_forge._util.threads import start_daemon
 from halo_forge.errors import HaloForgeError, HostLost, JudgeError, first_line, os_errors, stop_if_cancelled
 
 _POLL_S = 0.1  # how soon a caller notices that it was cancelled
@@ -62,11 +63,9 @@ class ChildConnection(ABC):
         self._lock = threading.Lock()
         self._error: HaloForgeError | None = None  # why the child has ended, if that is known
         self._outgoing: queue.SimpleQueue[object] = queue.SimpleQueue()  # `None` tells the child to exit
-        self._sender = threading.Thread(target=self._send_all, name="halo-forge-sender", daemon=True)
-        self._receiver = threading.Thread(target=self._receive_and_clean_up, name="halo-forge-receiver", daemon=True)
         _open_connections.add(self)
-        self._sender.start()
-        self._receiver.start()
+        self._sender = start_daemon("sender", self._send_all)
+        self._receiver = start_daemon("receiver", self._receive_and_clean_up)
 
     def stop(self) -> None:
         """Tell the child to exit, without waiting for it. This is safe in a finalizer."""
