@@ -78,13 +78,12 @@ _MODULES = {
     "TrainingResult": "training.result",
     "UserError": "errors",
     "Workspace": "judge.workspace",
+    "__version__": "version",
 }
 
 
 def __getattr__(name: str) -> object:
-    if name == "__version__":
-        return import_module("halo_forge.version").__version__
-    if name not in __all__:
+    if name not in __dir__():
         raise AttributeError(f"module 'halo_forge' has no attribute {name!r}")
     return getattr(import_module(f"halo_forge.{_MODULES.get(name, 'api')}"), name)
 
