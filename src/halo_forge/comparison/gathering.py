@@ -16,6 +16,7 @@ from halo_forge.results.find import (
     is_unordered,
     load_results,
     results_in_subfolders,
+    unfinished_run,
     with_unique_names,
 )
 from halo_forge.results.schema import Result
@@ -37,6 +38,8 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
         raise _too_few_error("no result", notes)
     subfolder_files = results_in_subfolders(results)
     if len(results) == 1:
+        if is_gate and _names_a_candidate(sources):  # no other result may pass the gate in its place
+            raise _too_few_error(f"only {quote_path(results[0].path)}", notes)
         added = _comparable_files(results[0], subfolder_files, notes)
     else:
         added = _other_stages(results, subfolder_files) if is_shell_pattern(sources) and not is_gate else []
@@ -49,6 +52,14 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     results = with_unique_names([*results, *added_results])
     keeps_order = is_gate or not is_unordered(sources)
     return LoadedResults(results if keeps_order else in_training_order(results), notes + added_notes)
+
+
+def _names_a_candidate(sources: Sequence[ResultSource]) -> bool:
+    """Whether the sources of a single result were meant to have a second one, which is unfinished or is the same."""
+    if not is_shell_pattern(sources):
+        return len(sources) > 1
+    runs = (unfinished_run(os.fspath(source)) for source in sources if not isinstance(source, Result))
+    return any(run is not None and not run.result.exists() for run in runs)
 
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> list[str]:

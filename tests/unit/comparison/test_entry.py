@@ -373,3 +373,12 @@ def test_python_callers_may_name_results_in_their_home_directory(
     for name in "ab":
         write_result(tmp_path / f"{name}.json", [(1, 0), (1, 1)])
     assert halo_forge.compare("~/a.json", Path("~/b.json"), baseline="~/b.json").baseline == "b"
+
+
+def test_a_gate_tests_no_other_result_in_place_of_its_candidate() -> None:
+    base, _ = write("r/base", "r/archive/old")
+    Path("r/new.run.json").write_text('{"problems": {}}')
+    for sources in ([*as_pattern([base]), "r/new.run.json"], [base, base]):
+        assert refusal(gather, sources, is_gate=True).startswith("only r/base.json to compare")
+    for sources in ([base], as_pattern([base])):
+        assert gathered(sources, is_gate=True)[0] == ["base", "old"]
