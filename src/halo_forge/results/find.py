@@ -100,8 +100,10 @@ def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Itera
 
 
 def _baseline_first(results: list[Result]) -> list[Result]:
-    """Sorting by name may have swapped the two results of `benchmark decide`, which would invert ``--require``."""
-    return results[::-1] if is_decision(results[::-1]) else results
+    """Sorting by name may have swapped the results of `benchmark decide`, which would invert ``--require``."""
+    if not is_decision(results):
+        return results
+    return sorted(results, key=lambda result: result.setting("looks", "role") != "baseline")
 
 
 def is_shell_pattern(sources: Sequence[ResultSource]) -> bool:

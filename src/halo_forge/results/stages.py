@@ -43,8 +43,8 @@ def is_greedy(result: Result) -> bool:
 
 
 def is_decision(results: Sequence[Result]) -> bool:
-    """Whether these are the baseline and the candidate of `benchmark decide`, in this order."""
-    return [result.setting("looks", "role") for result in results] == ["baseline", "candidate"]
+    """Whether these are only baselines and candidates of `benchmark decide`."""
+    return {str(result.setting("looks", "role")) for result in results} == {"baseline", "candidate"}
 
 
 def in_training_order(results: Sequence[Result]) -> list[Result]:

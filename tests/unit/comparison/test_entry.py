@@ -382,3 +382,11 @@ def test_a_gate_tests_no_other_result_in_place_of_its_candidate() -> None:
         assert refusal(gather, sources, is_gate=True).startswith("only r/base.json to compare")
     for sources in ([base], as_pattern([base])):
         assert gathered(sources, is_gate=True)[0] == ["base", "old"]
+
+
+def test_decisions_on_several_benchmarks_keep_their_baseline() -> None:
+    for benchmark in "xy":
+        for name, role in (("z", "baseline"), ("a", "candidate")):
+            settings = {"run.looks": {"role": role}, "run.problems": {"name": benchmark}}
+            write_result(Path(f"r/{benchmark}/{name}.json"), COUNTS, **settings)
+    assert compare(["r"], require="better").baseline == "z"
