@@ -19,7 +19,7 @@ from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import render
-from halo_forge.results.find import is_unordered
+from halo_forge.results.find import is_shell_pattern
 from halo_forge.results.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
@@ -67,7 +67,7 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
         return
     first = next(result for result in results if result.name == compared.baseline)
     why = "it was named first"
-    is_sorted_by_stage = compared.gate is None and is_unordered(sources)  # a folder or a glob, without --require
+    is_sorted_by_stage = compared.gate is None and (os.path.isdir(sources[0]) or is_shell_pattern(sources))
     stages = stage_numbers(results)
     earliest = min((number for number in stages if number is not None), default=None)
     if is_sorted_by_stage and earliest is not None and stages[results.index(first)] == earliest:

@@ -13,7 +13,6 @@ from halo_forge.results.find import (
     LoadedResults,
     ResultSource,
     is_shell_pattern,
-    is_unordered,
     load_results,
     results_in_subfolders,
     unfinished_run,
@@ -33,16 +32,17 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     The files of a folder or a pattern have no order that the user chose, so stages are sorted in training order. With
     `is_gate` (``--require``) nothing is sorted or added to two or more results, as that would change what is tested.
     """
-    results, notes = load_results(sources)
+    results, notes = load_results(sources, by_stage=not is_gate)
     if not results:
         raise _too_few_error("no result", notes)
     subfolder_files = results_in_subfolders(results)
+    wants_stages = is_shell_pattern(sources) and not is_gate
     if len(results) == 1:
         if is_gate and _names_a_candidate(sources):  # no other result may pass the gate in its place
             raise _too_few_error(f"only {quote_path(results[0].path)}", notes)
         added = _comparable_files(results[0], subfolder_files, notes)
     else:
-        added = _other_stages(results, subfolder_files) if is_shell_pattern(sources) and not is_gate else []
+        added = _other_stages(results, subfolder_files) if wants_stages else []
         if added:
             notes.append(f"other stages of the same training, from the folders below: {_show_files(added)}")
         if left_out := [file for file in subfolder_files if file not in added]:
@@ -50,8 +50,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
             notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
     added_results, added_notes = load_results(added)
     results = with_unique_names([*results, *added_results])
-    keeps_order = is_gate or not is_unordered(sources)
-    return LoadedResults(results if keeps_order else in_training_order(results), notes + added_notes)
+    return LoadedResults(in_training_order(results) if wants_stages else results, notes + added_notes)
 
 
 def _names_a_candidate(sources: Sequence[ResultSource]) -> bool:

@@ -24,7 +24,7 @@ from halo_forge.results.result_file import (
     starts_like_result,
 )
 from halo_forge.results.schema import Intervals, Result
-from halo_forge.results.stages import is_decision
+from halo_forge.results.stages import in_training_order, is_decision
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import read_document
@@ -45,7 +45,7 @@ class LoadedResults(NamedTuple):
     notes: list[str]
 
 
-def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -> LoadedResults:
+def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False, by_stage: bool = False) -> LoadedResults:
     """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
     Settings of runs (``*.run.json``) and earlier comparisons are skipped, because a shell pattern such as
@@ -54,6 +54,7 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
     Args:
         unfinished: also read running and stopped runs, as results with `Result.unfinished`. A run that is being
             extended then gives its present state instead of its earlier result.
+        by_stage: put the stages of a training in their order, within each folder and within a pattern.
 
     Raises:
         ResultFileError: a file cannot be read or is not a result, or a folder holds none.
@@ -84,9 +85,9 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
         for result in loaded.results[first_new:]:
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
-        loaded.results[first_new:] = _baseline_first(loaded.results[first_new:])
+        loaded.results[first_new:] = _in_order(loaded.results[first_new:], by_stage=by_stage)
     loaded.notes.extend(_missed_by_pattern(sources, seen))
-    results = _baseline_first(loaded.results) if is_pattern else loaded.results
+    results = _in_order(loaded.results, by_stage=by_stage) if is_pattern else loaded.results
     return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
 
 
@@ -99,11 +100,11 @@ def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Itera
             yield f"{quote_path(str(run.result))} is left out, {why}; name it too, or its folder"
 
 
-def _baseline_first(results: list[Result]) -> list[Result]:
-    """Sorting by name may have swapped the results of `benchmark decide`, which would invert ``--require``."""
-    if not is_decision(results):
-        return results
-    return sorted(results, key=lambda result: result.setting("looks", "role") != "baseline")
+def _in_order(results: list[Result], *, by_stage: bool) -> list[Result]:
+    """Reorder results that come in the order of their files' names, and not in one that the user chose."""
+    if is_decision(results):  # with its candidate first, ``--require`` would be inverted
+        return sorted(results, key=lambda result: result.setting("looks", "role") != "baseline")
+    return in_training_order(results) if by_stage else results
 
 
 def is_shell_pattern(sources: Sequence[ResultSource]) -> bool:
@@ -116,12 +117,6 @@ def _is_settings(path: str) -> bool:
     with suppress(OSError, ValueError):
         return path.endswith(_RUN_JSON) and not swe_bench.is_report(read_document(Path(path)))
     return True
-
-
-def is_unordered(sources: Sequence[ResultSource]) -> bool:
-    """Whether the results come in the order of their files' names, and not in one that the user chose."""
-    is_one_folder = len(sources) == 1 and not isinstance(sources[0], Result) and os.path.isdir(sources[0])
-    return is_one_folder or is_shell_pattern(sources)
 
 
 def unfinished_run(path: str) -> RunFiles | None:

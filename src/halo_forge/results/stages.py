@@ -67,7 +67,7 @@ def _file_path(result: Result) -> str:
 
 
 def _is_base(result: Result) -> bool:
-    return BASE in (result.name, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
+    return BASE in (result.name, result.model, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:

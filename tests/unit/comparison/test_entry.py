@@ -390,3 +390,10 @@ def test_decisions_on_several_benchmarks_keep_their_baseline() -> None:
             settings = {"run.looks": {"role": role}, "run.problems": {"name": benchmark}}
             write_result(Path(f"r/{benchmark}/{name}.json"), COUNTS, **settings)
     assert compare(["r"], require="better").baseline == "z"
+
+
+def test_the_stages_in_a_folder_are_sorted_beside_files_that_keep_their_places() -> None:
+    *_, other = write("r/cycle_1", "r/sft", "other")
+    assert gathered(["r", other])[0] == ["sft", "cycle_1", "other"]
+    assert gathered(["r", other], is_gate=True)[0] == ["cycle_1", "sft", "other"]
+    assert gathered(["r/cycle_1.json", "r/sft.json"])[0] == ["cycle_1", "sft"]

@@ -19,11 +19,10 @@ from halo_forge.report.figures import figures, is_our_figure
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
-from halo_forge.results.find import is_unordered, unfinished_run, with_unique_names
+from halo_forge.results.find import unfinished_run, with_unique_names
 from halo_forge.results.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.schema import Result
-from halo_forge.results.stages import in_training_order
 from halo_forge.runs.fields import parse_ks
 from halo_forge.runs.outputs import check_writable, page_output, safe_name, validate_figures_folder, write_file
 from halo_forge.store.lines import encode_document
@@ -84,12 +83,12 @@ def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result]
     if files is not None:
         result, overview = overview_of_unfinished(files)
         return with_unique_names([result]), overview
-    loaded = load_results(paths, unfinished=True)
+    loaded = load_results(paths, unfinished=True, by_stage=True)
     for line in loaded.notes:
         note(f"note: {line}")
     if not loaded.results:
         raise ResultFileError("no result to show; name a result file, or a folder of them")
-    return (in_training_order(loaded.results) if is_unordered(paths) else loaded.results), None
+    return loaded.results, None
 
 
 def _check_options(options: ReportOptions) -> None:
