@@ -66,6 +66,11 @@ def _file_path(result: Result) -> str:
     return result.path.removesuffix(".json")
 
 
+def _link_target(result: Result) -> str:
+    """A folder's result is read once, and perhaps through a link such as ``best.json``."""
+    return os.path.realpath(result.path).removesuffix(".json")
+
+
 def _is_base(result: Result) -> bool:
     return BASE in (result.name, result.model, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
 
@@ -111,5 +116,5 @@ def _numbers_from_paths(
             return [None] * len(results)
         return [None if match is None else int(match["number"] or 0) for match in matches]
 
-    by_model, by_file = numbers(_model_path), numbers(_file_path)
-    return [file if model is None else model for model, file in zip(by_model, by_file, strict=True)]
+    by_each_path = zip(*map(numbers, (_model_path, _file_path, _link_target)), strict=True)
+    return [next((number for number in found if number is not None), None) for found in by_each_path]

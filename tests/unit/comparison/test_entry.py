@@ -397,3 +397,9 @@ def test_the_stages_in_a_folder_are_sorted_beside_files_that_keep_their_places()
     assert gathered(["r", other])[0] == ["sft", "cycle_1", "other"]
     assert gathered(["r", other], is_gate=True)[0] == ["cycle_1", "sft", "other"]
     assert gathered(["r/cycle_1.json", "r/sft.json"])[0] == ["cycle_1", "sft"]
+
+
+def test_a_link_to_a_stage_does_not_become_the_baseline() -> None:
+    write("r/cycle_1", "r/cycle_2", "r/sft")
+    Path("r/best.json").symlink_to("cycle_2.json")
+    assert gathered(["r"])[0] == ["sft", "cycle_1", "cycle_2"]
