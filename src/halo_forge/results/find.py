@@ -82,13 +82,22 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False, b
                 _load_file(file, loaded, is_pattern=is_pattern)
             else:
                 loaded.results.append(read_unfinished(run))
-        for result in loaded.results[first_new:]:
+        found = loaded.results[first_new:]
+        for result in found:
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
-        loaded.results[first_new:] = _in_order(loaded.results[first_new:], by_stage=by_stage)
+        if os.path.isdir(path):
+            found = [result for result in found if not _is_among(result, sources)]
+        loaded.results[first_new:] = _in_order(found, by_stage=by_stage)
     loaded.notes.extend(_missed_by_pattern(sources, seen))
     results = _in_order(loaded.results, by_stage=by_stage) if is_pattern else loaded.results
     return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
+
+
+def _is_among(result: Result, sources: Sequence[ResultSource]) -> bool:
+    """Whether the caller has passed this file's result as an object. One of an earlier run may have the same path."""
+    same_counts = (source for source in sources if isinstance(source, Result) and source.problems == result.problems)
+    return any(os.path.realpath(source.path) == os.path.realpath(result.path) for source in same_counts)
 
 
 def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Iterator[str]:

@@ -403,3 +403,10 @@ def test_a_link_to_a_stage_does_not_become_the_baseline() -> None:
     write("r/cycle_1", "r/cycle_2", "r/sft")
     Path("r/best.json").symlink_to("cycle_2.json")
     assert gathered(["r"])[0] == ["sft", "cycle_1", "cycle_2"]
+
+
+def test_a_result_that_is_also_in_a_named_folder_counts_once() -> None:
+    base, _ = load_results(write("r/base", "r/new")).results
+    assert [found.name for found in gather([base, "r"]).results] == ["base", "new"]
+    write("r/base", counts=COUNTS[::-1])  # a later run
+    assert len(gather([base, "r"]).results) == 3
