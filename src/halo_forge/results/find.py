@@ -17,6 +17,7 @@ from halo_forge.results import swe_bench
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.result_file import (
     is_comparison,
+    is_result,
     looks_like_result,
     parse_object,
     read_result,
@@ -167,7 +168,7 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
         loaded.notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
     elif swe_bench.is_report(data):
         loaded.results.append(swe_bench.read_report(data, source))
-    elif is_pattern and "pass_at_k" not in data and not _is_output_of_run(Path(path)):
+    elif is_pattern and not is_result(data) and not _is_output_of_run(Path(path)):
         loaded.notes.append(f"{quote_path(path)} is not a result; skipped")
     else:
         loaded.results.append(read_result(data, source))

@@ -43,6 +43,11 @@ def _is_from_evalplus(data: JSONObject) -> bool:
     return isinstance(data.get("eval"), dict)
 
 
+def is_result(data: JSONObject) -> bool:
+    """Whether `data` is meant as a result. It may still be invalid."""
+    return _RESULT_KEY in data and not _is_from_evalplus(data) and not is_comparison(data)
+
+
 def looks_like_result(raw: bytes) -> bool:
     """Whether a file that was found in a folder is a result. Most other files are rejected without parsing them."""
     if f'"{_RESULT_KEY}"' not in raw.decode(json.detect_encoding(raw), "replace"):  # PowerShell saves UTF-16
@@ -51,7 +56,7 @@ def looks_like_result(raw: bytes) -> bool:
         data = json.loads(raw)
     except (ValueError, RecursionError):
         return False
-    return isinstance(data, dict) and _RESULT_KEY in data and not _is_from_evalplus(data) and not is_comparison(data)
+    return isinstance(data, dict) and is_result(data)
 
 
 def starts_like_result(path: Path) -> bool:

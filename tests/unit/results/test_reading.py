@@ -338,3 +338,10 @@ def test_the_settings_of_a_later_try_are_no_run_without_a_result(tmp_path: Path)
 def test_a_folder_has_the_results_that_can_be_named_one_by_one(tmp_path: Path, encoding: str) -> None:
     (tmp_path / "x.json").write_text('{"pass_at_k": {"1": 0.5}}', encoding=encoding)
     assert load_results([tmp_path]).results == load_results([tmp_path / "x.json"]).results
+
+
+def test_a_pattern_skips_the_results_of_evalplus_as_a_folder_does(tmp_path: Path) -> None:
+    write_result(tmp_path / "a.json", PAIRS)
+    (tmp_path / "a.run.json").write_text('{"problems": {}}')
+    (tmp_path / "s_eval_results.json").write_text('{"eval": {}, "pass_at_k": {"base": {"pass@1": 0.5}}}')
+    assert load(*tmp_path.glob("*.json")) == load(tmp_path) == ["a"]
