@@ -146,7 +146,7 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
     """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
     if _is_settings(path) and os.path.isfile(path):
         if (run := files_of_run(path)) is not None and not run.result.exists():
-            loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
+            loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet")
         return
     if (run := unfinished_run(path)) is not None:
         if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
@@ -211,7 +211,7 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     if not results:
         advice = "name the result files themselves"
         if without_result:
-            advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
+            advice = f"the run of {stem(without_result[0])} is not finished"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results

@@ -203,7 +203,7 @@ def test_what_a_shell_finds_beside_results_is_passed_over(tmp_path: Path) -> Non
     loaded = load_results([str(path) for path in (a, b, *sorted(tmp_path.glob("*.*.json")), tmp_path / "d.json", a)])
     assert [result.name for result in loaded.results] == ["a", "b"]
     assert [note.split(": ")[0].split("/")[-1] for note in loaded.notes] == [
-        "c.run.json belongs to a run that has no result yet; run its command again",
+        "c.run.json belongs to a run that has no result yet",
         "d.json is an earlier comparison, not a result; skipped",
     ]
 
