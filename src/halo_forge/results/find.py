@@ -202,8 +202,10 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     # On other file systems, macOS adds "._x.json" with the attributes of "x.json". Such files would look like a run.
     files = [entry for entry in _current_entries(Path(path)) if not (entry.is_dir() or entry.name.startswith("._"))]
     results = [str(file) for file in files if _may_be_result(file)]
-    runs = (files_of_run(file) for file in files if file.name.endswith(_RUN_JSON))
-    without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
+    links = [str(file) for file in files if not os.path.exists(file)]  # such as "latest.json", before its run ends
+    runs = map(unfinished_run, links + [str(file) for file in files if file.name.endswith(_RUN_JSON)])
+    by_real_path = {os.path.realpath(run.result): str(run.result) for run in runs if run and not run.result.exists()}
+    without_result = sorted(by_real_path.values())
     if unfinished:
         results += without_result
     else:

@@ -379,3 +379,12 @@ def test_importing_the_value_of_a_long_prompt_is_no_missing_package(
     error = replace(verdict(sample(0), Outcome.RUNTIME_ERROR), detail="ModuleNotFoundError: No module named 'config'")
     store.add_judged(sample(0), error, TIMES)
     assert read_unfinished(store.files).missing_modules == missing
+
+
+def test_a_link_to_an_unfinished_run_is_not_silently_left_out_of_its_folder(store: RunStore, tmp_path: Path) -> None:
+    (tmp_path / "links").mkdir()
+    (tmp_path / "links" / "latest.json").symlink_to(store.files.result)
+    for folder in (tmp_path / "links", tmp_path):
+        assert [result.path for result in load_results([folder], unfinished=True).results] == [str(store.files.result)]
+    with pytest.raises(ResultFileError, match="the run of x is not finished"):
+        load_results([tmp_path / "links"])
