@@ -79,7 +79,11 @@ def _are_alike(a: Result, b: Result) -> bool:
 
 
 def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> list[str]:
-    comparable = {file: other for file, other in others.items() if _are_alike(results[0], other)}
+    def fits(other: Result) -> bool:  # each is checked by itself, because a stage of another run would hide all stages
+        numbers = stage_numbers([*results, other], named=len(results))
+        return numbers[-1] is not None and _are_alike(results[0], other)
+
+    comparable = {file: other for file, other in others.items() if fits(other)}
     candidates = [*results, *comparable.values()]
     numbers = stage_numbers(candidates, named=len(results))
     if all(number is None for number in numbers[: len(results)]):

@@ -31,9 +31,10 @@ def stage_numbers(results: Sequence[Result], *, named: int = 0) -> list[int | No
     """Each result's position in the order of training; ``None`` if it is not a stage.
 
     Only one training counts, and only if the results have at least two of its stages. It is the one with the most
-    stages among the first `named` results, and in a tie among all results.
+    stages among the first `named` results, and in a tie among all results. Checkpoints lose a second tie, because any
+    `BASE` counts as theirs.
     """
-    trainings = (_numbers_from_steps(results), *_numbers_from_stage_ids(results), _numbers_from_names(results))
+    trainings = (*_numbers_from_stage_ids(results), _numbers_from_names(results), _numbers_from_steps(results))
     chosen = max(trainings, key=lambda numbers: (len(set(numbers[:named]) - {None}), len(set(numbers) - {None})))
     return chosen if len(set(chosen) - {None}) > 1 else [None] * len(results)
 

@@ -410,3 +410,10 @@ def test_a_result_that_is_also_in_a_named_folder_counts_once() -> None:
     assert [found.name for found in gather([base, "r"]).results] == ["base", "new"]
     write("r/base", counts=COUNTS[::-1])  # a later run
     assert len(gather([base, "r"]).results) == 3
+
+
+@pytest.mark.parametrize(("first", "other"), [("cycle_1", "other/cycle_1"), ("base", "other/checkpoint-5")])
+def test_another_training_in_a_subfolder_does_not_hide_the_stages_of_a_pattern(first: str, other: str) -> None:
+    for file, model in ((first, f"m/{first}"), ("sft", "sft"), ("more/x", "m/cycle_2"), (other, other)):
+        write_result(Path(f"r/{file}.json"), COUNTS, **{"run.model.source": model})
+    assert set(gathered(as_pattern([f"r/{first}.json", "r/sft.json"]))[0]) == {first, "sft", "x"}
