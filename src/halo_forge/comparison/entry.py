@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from itertools import product
 
@@ -14,7 +13,7 @@ from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.checks import common_problems, obstacles, remarks, token_limits
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.gathering import gather
-from halo_forge.comparison.grid import Cells, as_grid
+from halo_forge.comparison.grid import as_grid
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
@@ -76,7 +75,7 @@ def tabulate(
     if (cells := as_grid(results)) is None:
         return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if baseline is not None:
-        baseline = _find_model(baseline, results, cells)
+        baseline = _find_baseline(baseline, [(model, result) for (model, _), result in cells.items()])
     return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
@@ -158,7 +157,7 @@ def side_by_side(
     """Compare loaded results that are all on the same benchmark."""
     results = with_unique_names([first_try(result) for result in results])
     results, ks = _results_and_ks(results, tries, ks, metrics)
-    base = results[0].name if baseline is None else _find_baseline(_as_text(baseline, results), results)
+    base = results[0].name if baseline is None else _find_baseline(baseline, [(one.name, one) for one in results])
     reasons_against = obstacles(results)
     _raise_unless_forced(reasons_against, [results], force=force)
     _check_ks(results, ks)
@@ -208,41 +207,34 @@ def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
             )
 
 
-def _as_text(baseline: ResultSource, results: Sequence[Result]) -> str:
-    """A name or a path for `baseline`. A `Result` has its name among `results`, or its path if it is not among them.
+def _find_baseline(baseline: ResultSource, rows: Sequence[tuple[str, Result]]) -> str:
+    """The row that `baseline` refers to: by its name, or by the path, the file name or the model of one of its results.
 
-    `results` may hold a renamed copy of `baseline`. The copy is recognised by sharing the same ``pass_at_k`` object.
+    `rows` has each result with the name of its row. In a `Leaderboard`, several results share a row.
     """
-    if not isinstance(baseline, Result):
-        return os.fspath(baseline)
-    for result in results:
-        if result.pass_at_k is baseline.pass_at_k:
-            return result.name
-    if baseline.path:
-        return baseline.path
-    raise UserError("the baseline is not one of the results to compare")
+    names, results = [name for name, _ in rows], [result for _, result in rows]
+    if isinstance(baseline, Result):
+        for name, result in rows:
+            if result.pass_at_k is baseline.pass_at_k:  # a renamed copy shares this object
+                return name
+        if not baseline.path:
+            raise UserError("the baseline is not one of the results to compare")
 
-
-def _find_model(baseline: ResultSource, results: Sequence[Result], cells: Cells) -> str:
-    """The model that `baseline` names, or else one of whose results it names; else `baseline` as a text."""
-    if any(baseline == model for model, _ in cells):
-        return str(baseline)
-    name = _as_text(baseline, results)
-    with suppress(UserError):  # `leaderboard` refuses it, and lists the models instead of the files
-        name = _find_baseline(name, results)
-    return next((model for (model, _), result in cells.items() if result.name == name), name)
-
-
-def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
-    """The name of the one result that `baseline` refers to: by its path, its name in the table, or its file name."""
-    names = [result.name for result in results]
-    paths, stems = [os.path.realpath(result.path) for result in results], [stem(result.path) for result in results]
-    is_path = os.path.dirname(baseline) or os.path.isfile(baseline)  # old/x.json and ./x.json are not new/x.json
-    file_name = None if is_path else stem(baseline)
-    for key, candidates in ((os.path.realpath(baseline), paths), (baseline, names), (file_name, stems)):
-        if key is not None and candidates.count(key) == 1:
-            return names[candidates.index(key)]
-    raise _no_such_baseline(baseline, names)
+    text = baseline.path if isinstance(baseline, Result) else os.fspath(baseline)
+    is_path = os.path.dirname(text) or os.path.isfile(text)  # old/x.json and ./x.json are not new/x.json
+    for key, candidates in (
+        (text, names),
+        (os.path.realpath(text), [os.path.realpath(result.path) for result in results]),
+        (text, [result.name for result in results]),
+        (None if is_path else stem(text), [stem(result.path) for result in results]),
+        (text, [result.model for result in results]),
+    ):
+        found = [*dict.fromkeys(name for name, one in zip(names, candidates, strict=True) if one and one == key)]
+        if len(found) > 1:
+            raise UserError(f"--baseline {quote_path(text)}: names several results; choose from {', '.join(found)}")
+        if found:
+            return found[0]
+    raise _no_such_baseline(text, [*dict.fromkeys(names)])
 
 
 def _no_such_baseline(baseline: str, names: Sequence[str]) -> UserError:

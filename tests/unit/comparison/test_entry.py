@@ -417,3 +417,13 @@ def test_another_training_in_a_subfolder_does_not_hide_the_stages_of_a_pattern(f
     for file, model in ((first, f"m/{first}"), ("sft", "sft"), ("more/x", "m/cycle_2"), (other, other)):
         write_result(Path(f"r/{file}.json"), COUNTS, **{"run.model.source": model})
     assert set(gathered(as_pattern([f"r/{first}.json", "r/sft.json"]))[0]) == {first, "sft", "x"}
+
+
+def test_a_file_name_is_a_baseline_if_its_results_share_a_row() -> None:
+    results = [cell(model, name, 5, path=f"{name}/new-{model}.json") for model in "ab" for name in "xy"]
+    assert compare(results, baseline="new-b").baseline == "b"
+
+
+def test_a_baseline_that_fits_several_rows_is_not_said_to_fit_none() -> None:
+    files = write("x/base", "x/new", "y/new")
+    assert refusal(compare, files, baseline="new") == "--baseline new: names several results; choose from x/new, y/new"
