@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Sequence
+from itertools import filterfalse
 
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
@@ -129,5 +130,5 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
-    candidates = filter(tells_results_apart, [models, *places, disambiguated, of_runs])
+    candidates = filterfalse(mixes_models, filter(tells_results_apart, [models, *places, disambiguated, of_runs]))
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)

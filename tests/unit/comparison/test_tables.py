@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,9 +13,10 @@ from halo_forge.comparison.grid import as_grid
 from halo_forge.comparison.interim import Evidence, Look, Question
 from halo_forge.comparison.resources import RESOURCES, trade_offs
 from halo_forge.report import decision_text, table_formats
+from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
-from support.comparing import changed
+from support.comparing import changed, write_result
 from unit.comparison.test_leaderboard import GRID, board_of, cell
 
 
@@ -184,3 +186,13 @@ def test_a_notebook_shows_the_markdown_report() -> None:
     comparison, board = side_by_side(GRID[:2]), board_of(GRID)
     assert comparison._repr_markdown_() == table_formats.to_markdown(comparison)
     assert board._repr_markdown_() == table_formats.to_markdown(board)
+
+
+def test_samples_of_different_models_share_no_row_though_their_files_have_one_name(tmp_path: Path) -> None:
+    for file, model in (("x/1", "a"), ("x/2", "b"), ("y/1", "b"), ("y/2", "a")):
+        write_result(
+            tmp_path / f"{file}.json", [(1, 1)], **{"run.model.name": model, "run.problems": {"name": file[0]}}
+        )
+        (tmp_path / f"{file}.samples.jsonl").write_text('{"task_id": "p0", "passed": true}')
+    cells = as_grid(load_results(sorted(tmp_path.glob("*/*.samples.jsonl"))).results)
+    assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y"), ("a", "y")]
