@@ -61,9 +61,9 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only
         return not have_different_names
-    shared_models = {result.model for result in first} & {result.model for result in second}
+    shared_models = _count_shared_models(first, second)
     min_shared_models = 2 if first_problems == second_problems else 1  # identical problems need more evidence
-    if have_different_names and len(shared_models) >= min_shared_models:
+    if have_different_names and shared_models >= min_shared_models:
         return False
     # HumanEval and HumanEval+ have the same ids, so the problems' hashes must match too, where both are known.
     hashes = dict(sorted(first_problems, key=lambda problem: problem[1] or ""))  # a known hash replaces None
@@ -74,6 +74,16 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     return have_same_name and (not shared_models or is_shard)
 
 
+def _count_shared_models(first: Sequence[Result], second: Sequence[Result]) -> int:
+    """How many models ran on both sets. For `benchmark score`, files or folders may be named after the models."""
+    counts = [len({result.model for result in first} & {result.model for result in second})]
+    for place_of in (_file_name, _folder):
+        a, b = ({place_of(result) for result in group if "sampling" not in result.run} for group in (first, second))
+        if len(a & b) > 1:  # a single one may be "result.json" or "results/"
+            counts.append(len(a & b))
+    return max(counts)
+
+
 def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]]:
     return frozenset((name, count.hash) for result in group for name, count in (result.problems or {}).items())
 
@@ -81,6 +91,10 @@ def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]
 def _problem_set_name(group: Sequence[Result]) -> str | None:
     names = (result.setting("problems", "name") for result in group)
     return next((name for name in names if isinstance(name, str) and name), None)
+
+
+def _file_name(result: Result) -> str:
+    return stem(result.path)
 
 
 def _folder(result: Result) -> str:

@@ -196,3 +196,11 @@ def test_samples_of_different_models_share_no_row_though_their_files_have_one_na
         (tmp_path / f"{file}.samples.jsonl").write_text('{"task_id": "p0", "passed": true}')
     cells = as_grid(load_results(sorted(tmp_path.glob("*/*.samples.jsonl"))).results)
     assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y"), ("a", "y")]
+
+
+@pytest.mark.parametrize("layout", ["{ids}/{model}.json", "{model}/{ids}.json"])
+def test_scored_samples_on_two_sets_with_one_name_are_arranged_by_their_paths(layout: str) -> None:
+    scored = [on(model + ids, "test", ids, layout.format(model=model, ids=ids)) for model in "ab" for ids in "pq"]
+    for result in scored:
+        del result.run["sampling"]
+    assert list(as_grid(scored) or ()) == [("a", "p"), ("a", "q"), ("b", "p"), ("b", "q")]
