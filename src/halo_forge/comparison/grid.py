@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Sequence
-from itertools import filterfalse
+from itertools import chain, filterfalse
 
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
@@ -36,8 +36,10 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
 
 def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
     by_identical_problems: dict[object, list[Result]] = {}
+    unknown: list[Result] = []  # results that state neither their set nor their problems
     for result in results:
-        by_identical_problems.setdefault((_problem_set_name([result]), _ids_and_hashes([result])), []).append(result)
+        key = _problem_set_name([result]), _ids_and_hashes([result])
+        (by_identical_problems.setdefault(key, []) if any(key) else unknown).append(result)
     groups: list[list[Result]] = []
     for group in by_identical_problems.values():
         for earlier in groups:
@@ -46,6 +48,10 @@ def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
                 break
         else:
             groups.append(group)
+    for result in unknown:
+        in_folder = (group for group in groups if _folder(result) in map(_folder, group))
+        namesakes = (group for group in groups if _file_name(result) in map(_file_name, group))
+        next(chain(in_folder, namesakes, groups), []).append(result)
     return groups
 
 

@@ -204,3 +204,10 @@ def test_scored_samples_on_two_sets_with_one_name_are_arranged_by_their_paths(la
     for result in scored:
         del result.run["sampling"]
     assert list(as_grid(scored) or ()) == [("a", "p"), ("a", "q"), ("b", "p"), ("b", "q")]
+
+
+@pytest.mark.parametrize("layout", ["{name}/{model}.json", "{model}/{name}.json"])
+def test_totals_without_a_set_join_the_benchmark_that_their_path_names(layout: str) -> None:
+    results = [on("a", name, ids, layout.format(model="a", name=name)) for name, ids in ("xp", "yq")]
+    totals = on("paper", None, "", layout.format(model="paper", name="y"))
+    assert list(as_grid([*results, totals]) or ()) == [("a", "x"), ("a", "y"), ("paper", "y")]
