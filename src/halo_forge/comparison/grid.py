@@ -9,11 +9,14 @@ import os
 from collections import Counter
 from collections.abc import Sequence
 from itertools import chain, filterfalse
+from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
 from halo_forge.results.find import result_of_run
 from halo_forge.results.schema import Result
+
+COMPLETE_CELLS_FILE = ".complete"  # in the folder of a suite
 
 Cells = dict[tuple[str, str], Result]
 """Results by the names of their model and their benchmark."""
@@ -38,7 +41,7 @@ def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
     by_identical_problems: dict[object, list[Result]] = {}
     unknown: list[Result] = []  # results that state neither their set nor their problems
     for result in results:
-        key = _problem_set_name([result]), _ids_and_hashes([result])
+        key = _problem_set_name([result]), _ids_and_hashes([result]), _benchmark_in_suite(result)
         (by_identical_problems.setdefault(key, []) if any(key) else unknown).append(result)
     groups: list[list[Result]] = []
     for group in by_identical_problems.values():
@@ -63,7 +66,9 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
-    have_different_names = len(names - {None}) == 2
+    a, b = _benchmark_in_suite(first[0]), _benchmark_in_suite(second[0])
+    are_apart_in_suite = a is not None and b is not None and a != b and a.parent == b.parent
+    have_different_names = len(names - {None}) == 2 or are_apart_in_suite
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only
         return not have_different_names
@@ -97,6 +102,12 @@ def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]
 def _problem_set_name(group: Sequence[Result]) -> str | None:
     names = (result.setting("problems", "name") for result in group)
     return next((name for name in names if isinstance(name, str) and name), None)
+
+
+def _benchmark_in_suite(result: Result) -> Path | None:
+    """The folder of a result's benchmark in a suite, which may have one set several times, with different settings."""
+    folder = Path(os.path.abspath(result.path)).parent
+    return folder if result.problems and os.path.isfile(folder.parent / COMPLETE_CELLS_FILE) else None
 
 
 def _file_name(result: Result) -> str:

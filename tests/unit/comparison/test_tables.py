@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.comparison import Rule, side_by_side
 from halo_forge.comparison.decision import Decision
-from halo_forge.comparison.grid import as_grid
+from halo_forge.comparison.grid import COMPLETE_CELLS_FILE, as_grid
 from halo_forge.comparison.interim import Evidence, Look, Question
 from halo_forge.comparison.resources import RESOURCES, trade_offs
 from halo_forge.report import decision_text, table_formats
@@ -211,3 +211,11 @@ def test_totals_without_a_set_join_the_benchmark_that_their_path_names(layout: s
     results = [on("a", name, ids, layout.format(model="a", name=name)) for name, ids in ("xp", "yq")]
     totals = on("paper", None, "", layout.format(model="paper", name="y"))
     assert list(as_grid([*results, totals]) or ()) == [("a", "x"), ("a", "y"), ("paper", "y")]
+
+
+def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
+    cells = [(model, name) for model in "ab" for name in ("fast", "slow")]
+    results = [on(model, "x", "p", f"{tmp_path}/{name}/{model}.json") for model, name in cells]
+    assert as_grid(results) is None
+    (tmp_path / COMPLETE_CELLS_FILE).touch()
+    assert list(as_grid(results) or ()) == cells

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
+from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, pluralise, stop_if_cancelled
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
@@ -40,7 +41,6 @@ from halo_forge.version import PROMPT_REVISION
 
 _Cell = tuple[str, str]  # a model and a benchmark
 # A file in the suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
-_COMPLETE_CELLS_FILE = ".complete"
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +143,7 @@ def declare_files(suite: Suite, specs: Mapping[_Cell, RunSpec]) -> Path | None:
     """Check the files of all cells together, since one may read what another writes. Returns the report's path."""
     page = page_output(suite.shared.get("html"), suite.folder.name, creates=suite.folder)
     reads = [suite.origin]
-    writes = [Output(suite.folder / _COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n"))]
+    writes = [Output(suite.folder / COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n"))]
     for spec in specs.values():
         reads += spec.inputs
         writes += run_outputs(Path(str(spec.output)))
@@ -232,7 +232,7 @@ def _kept_result(folder: Path, spec: RunSpec, inputs_hash: str) -> Result | None
     if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
         return None
     with contextlib.suppress(OSError, ResultFileError):
-        if _line_of(spec, inputs_hash) in (folder / _COMPLETE_CELLS_FILE).read_bytes():
+        if _line_of(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes():
             result = load_results([str(spec.output)]).results[0]
             files = files_of_result(result)  # without its samples, a run could not be resumed
             return None if files.samples.exists() and lacks_tries(result, files) else result
@@ -240,7 +240,7 @@ def _kept_result(folder: Path, spec: RunSpec, inputs_hash: str) -> Result | None
 
 
 def _record_as_complete(suite: Suite, spec: RunSpec, inputs_hash: str) -> None:
-    file = suite.folder / _COMPLETE_CELLS_FILE
+    file = suite.folder / COMPLETE_CELLS_FILE
     write_file(file, _line_of(spec, inputs_hash) + (file.read_bytes() if file.exists() else b""))
 
 
