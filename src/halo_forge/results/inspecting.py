@@ -72,6 +72,8 @@ def overview_of(result: Result) -> Overview:
     overview = Overview()
     with suppress(ResultFileError, OSError):
         files = files_of_result(result)
+        if result.unfinished is not None:  # its stored problems may be those of an earlier command
+            return overview_of_unfinished(files)[1]
         follower = StoreFollower(files, scope_of(result, stored_problems(files)).has)
         overview.add(follower.read_new())
         overview.playing = tuple(follower.playing.values())

@@ -20,7 +20,7 @@ from halo_forge.report.tries_text import gain_lines
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import evidence_of
-from halo_forge.results.inspecting import samples_of
+from halo_forge.results.inspecting import overview_of, samples_of
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
 from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
@@ -388,3 +388,10 @@ def test_a_link_to_an_unfinished_run_is_not_silently_left_out_of_its_folder(stor
         assert [result.path for result in load_results([folder], unfinished=True).results] == [str(store.files.result)]
     with pytest.raises(ResultFileError, match="the run of x is not finished"):
         load_results([tmp_path / "links"])
+
+
+def test_the_failures_of_an_earlier_command_are_not_listed(store: RunStore) -> None:
+    store.write_problems([to_stored(replace(PROBLEMS["p"], id="earlier"))])
+    for name in ("earlier", "p"):
+        judge(store, sample(0, name), Outcome.WRONG_ANSWER)
+    assert [*overview_of(read_unfinished(store.files)).failed.values()] == [["p"]]
