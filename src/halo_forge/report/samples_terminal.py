@@ -92,6 +92,8 @@ class ProblemView:
         """The whole output, top to bottom."""
         state = "" if result.unfinished is None else f" (unfinished: {result.unfinished})"
         yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
+        if problem.counts_differ:
+            yield Text("The samples do not belong to this result: their counts differ.", "yellow")
         if result.later_tries and lacks_tries(result, files_of_result(result)):
             yield Text("Not all tries are shown: a file of the later ones is missing or incomplete.", "yellow")
         is_single = len(problem.judged) == 1 and not (problem.waiting or problem.playing)

@@ -6,9 +6,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
@@ -68,7 +70,7 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 
 
 def overview_of(result: Result) -> Overview:
-    """The overview of a result file. It is empty if the samples are not beside the file."""
+    """The overview of a result file. It is empty if its own samples are not beside the file."""
     overview = Overview()
     with suppress(ResultFileError, OSError):
         files = files_of_result(result)
@@ -77,7 +79,9 @@ def overview_of(result: Result) -> Overview:
         follower = StoreFollower(files, scope_of(result, stored_problems(files)).has)
         overview.add(follower.read_new())
         overview.playing = tuple(follower.playing.values())
-    return overview
+    judged = (ids for kind, ids in overview.failed.items() if kind.outcome is not Outcome.JUDGE_ERROR)
+    counted = Counter({name: count.n - count.c for name, count in (with_stored_ids(result).problems or {}).items()})
+    return Overview() if counted and counted != Counter(chain.from_iterable(judged)) else overview
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +93,7 @@ class ProblemSamples:
         judged: each sample's tries, with their numbers.
         waiting: the samples that have no verdict yet.
         playing: the steps so far of each episode that has not ended, by its index.
+        counts_differ: whether a finished result counts other verdicts, as after a partial copy.
     """
 
     id: str
@@ -96,6 +101,7 @@ class ProblemSamples:
     judged: list[tuple[int, JudgedSample]]
     waiting: list[Sample]
     playing: dict[int, tuple[Step, ...]]
+    counts_differ: bool = False
 
 
 class _NoSuchProblem(UserError):
@@ -127,10 +133,10 @@ def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result,
 
 def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
-    files = files_of_result(result)
+    files, counts = files_of_result(result), with_stored_ids(result).problems or {}
     if result.unfinished is None and not files.samples.exists():
-        if (ids := with_stored_ids(result).problems) and problem_id not in ids:
-            raise _NoSuchProblem(result, problem_id, list(ids))
+        if counts and problem_id not in counts:
+            raise _NoSuchProblem(result, problem_id, list(counts))
         raise ResultFileError(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
     problems = stored_problems(files)
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
@@ -143,7 +149,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         raise ResultFileError(
             f"{quote_path(str(error.filename or files.result))}: cannot be read: {error.strerror}"
         ) from None
-    known_ids = [*problems, *(with_stored_ids(result).problems or ())]
+    known_ids = [*problems, *counts]
     # If all of the result's problems are stored, any other samples are those of another command.
     knows_all = result.unfinished is None and len(problems) == result.setting("problems", "count")
     if pending is not None:  # the problems file may still be that of the earlier result
@@ -156,7 +162,10 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     prompt = problems[problem_id].prompt if problem_id in problems else None
     if result.setting("sampling", "agent") is not None:
         prompt = _agent_prompt(result, [first.sample for first in first_tries] + waiting, prompt)
-    return ProblemSamples(problem_id, prompt, judged, waiting, playing)
+    passes = [first.verdict.passed for first in first_tries if first.verdict.outcome is not Outcome.JUDGE_ERROR]
+    count = counts.get(problem_id) if result.unfinished is None else None
+    counts_differ = count is not None and (count.n, count.c) != (len(passes), sum(passes))
+    return ProblemSamples(problem_id, prompt, judged, waiting, playing, counts_differ)
 
 
 def _waiting_tries(result: Result, files: RunFiles, judged: Iterable[tuple[int, JudgedSample]]) -> Iterator[Sample]:

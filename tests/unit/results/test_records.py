@@ -277,3 +277,11 @@ def test_a_file_of_tries_that_was_copied_in_part_is_noticed(result: Result, tmp_
         judge(second, sample(0, "p"), Outcome.ACCEPTED)
     for counted, gaps in ((1, ()), (2, ("Not all later tries: x.tries has 1 of the 2 that the result counts.",))):
         assert evidence_of(result.model_copy(update={"later_tries": {2: LaterTry(samples=counted)}})).gaps == gaps
+
+
+def test_the_samples_of_another_run_are_not_shown_as_those_of_a_result(result: Result) -> None:
+    replaced = result.model_copy(update={"problems": dict.fromkeys(COUNTS, ProblemCount(n=1, c=1))})
+    for shown, is_foreign in ((result, False), (replaced, True)):
+        lines = ProblemView(is_full=False).lines(shown, samples_of(shown, "p"))
+        assert any("do not belong" in line.plain for line in lines) == is_foreign
+        assert (overview_of(shown).failed == {}) == is_foreign
