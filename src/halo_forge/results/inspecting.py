@@ -117,15 +117,23 @@ class _NoSuchProblem(UserError):
         super().__init__(message)
 
 
+class _NoSamples(ResultFileError):
+    """Only the result file is there."""
+
+
 def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result, ProblemSamples]]:
-    """`samples_of` for each result that has the problem. Among several benchmarks or shards, only some do."""
-    found = []
+    """`samples_of` for each result that has samples of the problem. Among benchmarks or shards, only some do."""
+    found, without_samples = [], []
     errors: dict[str | None, _NoSuchProblem] = {}  # by the id that each suggests
     for result in results:
         try:
             found.append((result, samples_of(result, problem_id)))
         except _NoSuchProblem as error:
             errors.setdefault(error.closest_id, error)
+        except _NoSamples as error:
+            without_samples.append(error)
+    if without_samples and not found:
+        raise without_samples[0]
     if errors and not found:
         raise errors[closest(problem_id, filter(None, errors))]
     return found
@@ -137,7 +145,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     if result.unfinished is None and not files.samples.exists():
         if counts and problem_id not in counts:
             raise _NoSuchProblem(result, problem_id, list(counts))
-        raise ResultFileError(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
+        raise _NoSamples(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
     problems = stored_problems(files)
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:

@@ -285,3 +285,8 @@ def test_the_samples_of_another_run_are_not_shown_as_those_of_a_result(result: R
         lines = ProblemView(is_full=False).lines(shown, samples_of(shown, "p"))
         assert any("do not belong" in line.plain for line in lines) == is_foreign
         assert (overview_of(shown).failed == {}) == is_foreign
+
+
+def test_a_result_without_samples_does_not_keep_the_others_from_being_shown(result: Result, tmp_path: Path) -> None:
+    copied = result.model_copy(update={"path": str(tmp_path / "copied.json")})
+    assert [shown.path for shown, _ in samples_in([copied, result], "q")] == [result.path]
