@@ -14,6 +14,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.companion_files import files_of_result, scope_of, stored_problems, with_stored_ids
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
@@ -167,9 +168,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     waiting += _waiting_tries(result, files, judged)
-    prompt = problems[problem_id].prompt if problem_id in problems else None
-    if result.setting("sampling", "agent") is not None:
-        prompt = _agent_prompt(result, [first.sample for first in first_tries] + waiting, prompt)
+    prompt = _prompt(result, [first.sample for first in first_tries] + waiting, problems.get(problem_id))
     passes = [first.verdict.passed for first in first_tries if first.verdict.outcome is not Outcome.JUDGE_ERROR]
     count = counts.get(problem_id) if result.unfinished is None else None
     counts_differ = count is not None and (count.n, count.c) != (len(passes), sum(passes))
@@ -185,10 +184,11 @@ def _waiting_tries(result: Result, files: RunFiles, judged: Iterable[tuple[int, 
             yield from (line.sample for line in lines if line.sample.key == key and line.sample.error is None)
 
 
-def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str | None) -> str | None:
-    """The task as the agent got it. It differs from the problem's prompt, and only an episode stores it."""
+def _prompt(result: Result, samples: Iterable[Sample], problem: StoredProblem | None) -> str | None:
+    """What the model was asked. An agent's task differs from the problem's prompt, and only an episode stores it."""
     for sample in samples:
         if sample.episode is not None and not sample.episode.lacks_requests:
             return sample.episode.task
     has_program = result.setting("sampling", "agent", "program") is not None
-    return problem_prompt if has_program else None
+    is_own_agent = result.setting("sampling", "agent") is not None and not has_program
+    return None if problem is None or is_own_agent else problem.prompt

@@ -290,3 +290,11 @@ def test_the_samples_of_another_run_are_not_shown_as_those_of_a_result(result: R
 def test_a_result_without_samples_does_not_keep_the_others_from_being_shown(result: Result, tmp_path: Path) -> None:
     copied = result.model_copy(update={"path": str(tmp_path / "copied.json")})
     assert [shown.path for shown, _ in samples_in([copied, result], "q")] == [result.path]
+
+
+def test_a_file_of_episodes_shows_the_task_that_the_agent_got(result: Result, tmp_path: Path) -> None:
+    episode = replace(Episode(AgentFormat.TOOLS, "", "", (), Ending.FINISHED), task="Do it in solution.py.")
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+        judge(store, replace(sample(1, "p"), episode=episode), Outcome.WRONG_ANSWER)
+    (from_lines,) = load_results([tmp_path / "x.samples.jsonl"]).results
+    assert samples_of(from_lines, "p").prompt == episode.task
