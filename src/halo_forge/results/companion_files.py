@@ -144,7 +144,8 @@ def prompt_gaps(result: Result, files: RunFiles, stored: Iterable[str], answers:
     lacking = {answer.sample.problem_id for answer in answers}.difference(stored)
     if lacking and not files.problems.exists():
         return [f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."]
-    if lacking and not result.path.endswith(".samples.jsonl"):  # that file also has the problems of earlier commands
+    # A file of samples also has the problems of earlier commands, and an extended run stores its new ones at its end.
+    if lacking and not result.path.endswith(".samples.jsonl") and result.unfinished is None:
         return [f"Not all prompts: {len(lacking)} cannot be read from {quote_path(files.problems.name)}."]
     return []
 

@@ -395,3 +395,9 @@ def test_the_failures_of_an_earlier_command_are_not_listed(store: RunStore) -> N
     for name in ("earlier", "p"):
         judge(store, sample(0, name), Outcome.WRONG_ANSWER)
     assert [*overview_of(read_unfinished(store.files)).failed.values()] == [["p"]]
+
+
+def test_the_prompts_that_an_extended_run_has_not_stored_yet_are_not_called_unreadable(store: RunStore) -> None:
+    store.write_problems([to_stored(PROBLEMS["p"])])
+    judge(store, sample(0, "q"))
+    assert evidence_of(read_unfinished(store.files)).gaps == ()
