@@ -41,7 +41,8 @@ def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
     by_identical_problems: dict[object, list[Result]] = {}
     unknown: list[Result] = []  # results that state neither their set nor their problems
     for result in results:
-        key = _problem_set_name([result]), _ids_and_hashes([result]), _benchmark_in_suite(result)
+        in_suite = _folder(result) if _suite_of(result) else None
+        key = _problem_set_name([result]), _ids_and_hashes([result]), in_suite
         (by_identical_problems.setdefault(key, []) if any(key) else unknown).append(result)
     groups: list[list[Result]] = []
     for group in by_identical_problems.values():
@@ -66,8 +67,8 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
-    a, b = _benchmark_in_suite(first[0]), _benchmark_in_suite(second[0])
-    are_apart_in_suite = a is not None and b is not None and a != b and a.parent == b.parent
+    a, b = first[0], second[0]
+    are_apart_in_suite = _folder(a) != _folder(b) and _suite_of(a) is not None and _suite_of(a) == _suite_of(b)
     have_different_names = len(names - {None}) == 2 or are_apart_in_suite
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only
@@ -104,10 +105,10 @@ def _problem_set_name(group: Sequence[Result]) -> str | None:
     return next((name for name in names if isinstance(name, str) and name), None)
 
 
-def _benchmark_in_suite(result: Result) -> Path | None:
-    """The folder of a result's benchmark in a suite, which may have one set several times, with different settings."""
-    folder = Path(os.path.abspath(result.path)).parent
-    return folder if result.problems and os.path.isfile(folder.parent / COMPLETE_CELLS_FILE) else None
+def _suite_of(result: Result) -> Path | None:
+    """The folder of the suite that has this result. Its benchmarks may be one set with different settings."""
+    folder = Path(os.path.abspath(result.path)).parent.parent
+    return folder if result.problems and os.path.isfile(folder / COMPLETE_CELLS_FILE) else None
 
 
 def _file_name(result: Result) -> str:

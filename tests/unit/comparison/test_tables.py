@@ -219,3 +219,8 @@ def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
     assert as_grid(results) is None
     (tmp_path / COMPLETE_CELLS_FILE).touch()
     assert list(as_grid(results) or ()) == cells
+
+    (tmp_path / "second").mkdir()
+    (tmp_path / "second" / COMPLETE_CELLS_FILE).touch()
+    of_second_suite = on("c", "x", "p", f"{tmp_path}/second/slow/c.json")
+    assert list(as_grid([*results, of_second_suite]) or ()) == [*cells, ("c", "slow")]
