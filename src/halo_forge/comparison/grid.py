@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import chain, filterfalse
 from pathlib import Path
 
@@ -25,11 +25,11 @@ Cells = dict[tuple[str, str], Result]
 def as_grid(results: Sequence[Result]) -> Cells | None:
     """The results as cells of a table; ``None`` if all are on one benchmark, or no two share a row or column."""
     # A file of samples has only ids, which different sets may share. Its run's result tells the sets apart.
-    groups = _by_benchmark([result_of_run(result).model_copy(update={"path": result.path}) for result in results])
+    runs = {result.path: result_of_run(result) for result in results}
+    groups = _by_benchmark([run.model_copy(update={"path": path}) for path, run in runs.items()])
     if len(groups) < 2:
         return None
-    by_path = {result.path: result for result in results}
-    model_of = _model_names([[by_path[result.path] for result in group] for group in groups])
+    model_of = _model_names(results, runs, groups)
     benchmarks = zip(_benchmark_names(groups, set(model_of.values())), groups, strict=True)
     benchmark_of = {result.path: name for name, group in benchmarks for result in group}
     if len(set(model_of.values())) == len(groups) == len(results):
@@ -127,21 +127,21 @@ def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) ->
     set_names = [_problem_set_name(group) or "" for group in groups]
     # If a column's results are in several folders, those are named after the models.
     folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
-    files = ["" if stem(group[0].path) in row_names else stem(group[0].path) for group in groups]
+    files = ["" if _file_name(group[0]) in row_names else _file_name(group[0]) for group in groups]
     for names in (set_names, folders, files):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
     return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]
 
 
-def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
-    """A row's name for each result, by its path.
+def _model_names(
+    results: Sequence[Result], runs: Mapping[str, Result], groups: Sequence[Sequence[Result]]
+) -> dict[str, str]:
+    """A row's name for each result, by its path. `runs` has its `result_of_run`.
 
     A result of `benchmark score` is named after its sample file, which differs between benchmarks. In that case we use
     the names of the result files or of their folders instead, if that gives fewer rows.
     """
-    results = [result for group in groups for result in group]
-    runs = {result.path: result_of_run(result) for result in results}
 
     def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
