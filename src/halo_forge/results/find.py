@@ -60,39 +60,33 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False, b
     Raises:
         ResultFileError: a file cannot be read or is not a result, or a folder holds none.
     """
-    loaded = LoadedResults([], [])
+    results: list[Result] = []
+    notes: list[str] = []
     seen: set[str] = set()
     is_pattern = is_shell_pattern(sources)
     for source in sources:
         if isinstance(source, Result):
-            loaded.results.append(source)
+            results.append(source)
             continue
-        path, first_new = os.fspath(source), len(loaded.results)
-        if os.path.isdir(path) and (official_result := swe_bench.read_logs(path)) is not None:
-            if (real_path := os.path.realpath(path)) not in seen:
-                seen.add(real_path)
-                loaded.results.append(official_result)
-            continue
-        files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
-        for file in files:
+        path = os.fspath(source)
+        official_result = swe_bench.read_logs(path) if os.path.isdir(path) else None
+        is_folder = os.path.isdir(path) and official_result is None
+        found: list[Result] = []
+        for file in _results_in_folder(path, notes, unfinished) if is_folder else [path]:
             run = unfinished_run(file) if unfinished else None  # x.json and x.samples.jsonl may name the same run
             if (real_path := os.path.realpath(file if run is None else run.result)) in seen:
                 continue
             seen.add(real_path)
-            if run is None:
-                _load_file(file, loaded, is_pattern=is_pattern)
-            else:
-                loaded.results.append(read_unfinished(run))
-        found = loaded.results[first_new:]
-        for result in found:
+            result = read_unfinished(run) if run else official_result or _load_file(file, notes, is_pattern=is_pattern)
+            if result is None or (is_folder and _is_among(result, sources)):
+                continue
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
-        if os.path.isdir(path):
-            found = [result for result in found if not _is_among(result, sources)]
-        loaded.results[first_new:] = _in_order(found, by_stage=by_stage)
-    loaded.notes.extend(_missed_by_pattern(sources, seen))
-    results = _in_order(loaded.results, by_stage=by_stage) if is_pattern else loaded.results
-    return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
+            found.append(result)
+        results += _in_order(found, by_stage=by_stage)
+    notes += _missed_by_pattern(sources, seen)
+    results = _in_order(results, by_stage=by_stage) if is_pattern else results
+    return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, notes)), notes)
 
 
 def _is_among(result: Result, sources: Sequence[ResultSource]) -> bool:
@@ -142,16 +136,16 @@ def _unfinished_error(result: Result) -> ResultFileError:
     )
 
 
-def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
-    """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
+def _load_file(path: str, notes: list[str], *, is_pattern: bool) -> Result | None:
+    """The result in a file. A file of another known kind has none, and may add to `notes`."""
     if _is_settings(path) and os.path.isfile(path):
         if (run := files_of_run(path)) is not None and not run.result.exists():
-            loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet")
-        return
+            notes.append(f"{quote_path(path)} belongs to a run that has no result yet")
+        return None
     if (run := unfinished_run(path)) is not None:
         if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
             raise _unfinished_error(read_unfinished(run))
-        loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
+        notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
     owner = files_of_run(re.sub(r"\.\w+\.jsonl$", ".json", path))  # ``results/*`` matches x.problems.jsonl too
     if owner is not None and Path(path) in set(owner.all()) - {owner.result, owner.samples}:
         advice = f"name {quote_path(str(owner.result))}, or its folder"
@@ -159,19 +153,19 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them", extension=".json") as stream:
         if _has_sample_lines(path):
-            loaded.results.append(_with_facts_of_run(read_sample_lines(stream, source)))
-            return
+            return _with_facts_of_run(read_sample_lines(stream, source))
         data = parse_object(read_text(stream, source), source)
     if is_comparison(data):
-        loaded.notes.append(f"{quote_path(path)} is an earlier comparison, not a result; skipped")
+        notes.append(f"{quote_path(path)} is an earlier comparison, not a result; skipped")
     elif is_summary(data):
-        loaded.notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
+        notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
     elif swe_bench.is_report(data):
-        loaded.results.append(swe_bench.read_report(data, source))
+        return swe_bench.read_report(data, source)
     elif is_pattern and not is_result(data) and not _is_output_of_run(Path(path)):
-        loaded.notes.append(f"{quote_path(path)} is not a result; skipped")
+        notes.append(f"{quote_path(path)} is not a result; skipped")
     else:
-        loaded.results.append(read_result(data, source))
+        return read_result(data, source)
+    return None
 
 
 def result_of_run(result: Result) -> Result:
