@@ -222,13 +222,14 @@ def _find_baseline(baseline: ResultSource, rows: Sequence[tuple[str, Result]]) -
 
     text = baseline.path if isinstance(baseline, Result) else os.fspath(baseline)
     is_path = os.path.dirname(text) or os.path.isfile(text)  # old/x.json and ./x.json are not new/x.json
-    for key, candidates in (
+    ways: tuple[tuple[str | None, Sequence[str | None]], ...] = (  # the first that matches decides
         (text, names),
         (os.path.realpath(text), [os.path.realpath(result.path) for result in results]),
         (text, [result.name for result in results]),
         (None if is_path else stem(text), [stem(result.path) for result in results]),
         (text, [result.model for result in results]),
-    ):
+    )
+    for key, candidates in ways:
         found = [*dict.fromkeys(name for name, one in zip(names, candidates, strict=True) if one and one == key)]
         if len(found) > 1:
             raise UserError(f"--baseline {quote_path(text)}: names several results; choose from {', '.join(found)}")
