@@ -13,9 +13,9 @@ from halo_forge.results.find import (
     LoadedResults,
     ResultSource,
     is_shell_pattern,
-    is_unordered,
     load_results,
     results_in_subfolders,
+    unfinished_run,
     with_unique_names,
 )
 from halo_forge.results.schema import Result
@@ -32,14 +32,17 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     The files of a folder or a pattern have no order that the user chose, so stages are sorted in training order. With
     `is_gate` (``--require``) nothing is sorted or added to two or more results, as that would change what is tested.
     """
-    results, notes = load_results(sources)
+    results, notes = load_results(sources, by_stage=not is_gate)
     if not results:
         raise _too_few_error("no result", notes)
     subfolder_files = results_in_subfolders(results)
+    wants_stages = is_shell_pattern(sources) and not is_gate
     if len(results) == 1:
+        if is_gate and _names_a_candidate(sources):  # no other result may pass the gate in its place
+            raise _too_few_error(f"only {quote_path(results[0].path)}", notes)
         added = _comparable_files(results[0], subfolder_files, notes)
     else:
-        added = _other_stages(results, subfolder_files) if is_shell_pattern(sources) and not is_gate else []
+        added = _other_stages(results, subfolder_files) if wants_stages else []
         if added:
             notes.append(f"other stages of the same training, from the folders below: {_show_files(added)}")
         if left_out := [file for file in subfolder_files if file not in added]:
@@ -47,8 +50,15 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
             notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
     added_results, added_notes = load_results(added)
     results = with_unique_names([*results, *added_results])
-    keeps_order = is_gate or not is_unordered(sources)
-    return LoadedResults(results if keeps_order else in_training_order(results), notes + added_notes)
+    return LoadedResults(in_training_order(results) if wants_stages else results, notes + added_notes)
+
+
+def _names_a_candidate(sources: Sequence[ResultSource]) -> bool:
+    """Whether the sources of a single result were meant to have a second one, which is unfinished or is the same."""
+    if not is_shell_pattern(sources):
+        return len(sources) > 1
+    runs = (unfinished_run(os.fspath(source)) for source in sources if not isinstance(source, Result))
+    return any(run is not None and not run.result.exists() for run in runs)
 
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> list[str]:
@@ -69,7 +79,11 @@ def _are_alike(a: Result, b: Result) -> bool:
 
 
 def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) -> list[str]:
-    comparable = {file: other for file, other in others.items() if _are_alike(results[0], other)}
+    def fits(other: Result) -> bool:  # each is checked by itself, because a stage of another run would hide all stages
+        numbers = stage_numbers([*results, other], named=len(results))
+        return numbers[-1] is not None and _are_alike(results[0], other)
+
+    comparable = {file: other for file, other in others.items() if fits(other)}
     candidates = [*results, *comparable.values()]
     numbers = stage_numbers(candidates, named=len(results))
     if all(number is None for number in numbers[: len(results)]):

@@ -7,12 +7,16 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from itertools import chain, filterfalse
+from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
 from halo_forge.results.find import result_of_run
 from halo_forge.results.schema import Result
+
+COMPLETE_CELLS_FILE = ".complete"  # in the folder of a suite
 
 Cells = dict[tuple[str, str], Result]
 """Results by the names of their model and their benchmark."""
@@ -21,11 +25,11 @@ Cells = dict[tuple[str, str], Result]
 def as_grid(results: Sequence[Result]) -> Cells | None:
     """The results as cells of a table; ``None`` if all are on one benchmark, or no two share a row or column."""
     # A file of samples has only ids, which different sets may share. Its run's result tells the sets apart.
-    groups = _by_benchmark([result_of_run(result).model_copy(update={"path": result.path}) for result in results])
+    runs = {result.path: result_of_run(result) for result in results}
+    groups = _by_benchmark([run.model_copy(update={"path": path}) for path, run in runs.items()])
     if len(groups) < 2:
         return None
-    by_path = {result.path: result for result in results}
-    model_of = _model_names([[by_path[result.path] for result in group] for group in groups])
+    model_of = _model_names(results, runs, groups)
     benchmarks = zip(_benchmark_names(groups, set(model_of.values())), groups, strict=True)
     benchmark_of = {result.path: name for name, group in benchmarks for result in group}
     if len(set(model_of.values())) == len(groups) == len(results):
@@ -35,8 +39,11 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
 
 def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
     by_identical_problems: dict[object, list[Result]] = {}
+    unknown: list[Result] = []  # results that state neither their set nor their problems
     for result in results:
-        by_identical_problems.setdefault((_problem_set_name([result]), _ids_and_hashes([result])), []).append(result)
+        in_suite = _folder(result) if _suite_of(result) else None
+        key = _problem_set_name([result]), _ids_and_hashes([result]), in_suite
+        (by_identical_problems.setdefault(key, []) if any(key) else unknown).append(result)
     groups: list[list[Result]] = []
     for group in by_identical_problems.values():
         for earlier in groups:
@@ -45,6 +52,10 @@ def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
                 break
         else:
             groups.append(group)
+    for result in unknown:
+        in_folder = (group for group in groups if _folder(result) in map(_folder, group))
+        namesakes = (group for group in groups if _file_name(result) in map(_file_name, group))
+        next(chain(in_folder, namesakes, groups), []).append(result)
     return groups
 
 
@@ -56,13 +67,15 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
-    have_different_names = len(names - {None}) == 2
+    a, b = first[0], second[0]
+    are_apart_in_suite = _folder(a) != _folder(b) and _suite_of(a) is not None and _suite_of(a) == _suite_of(b)
+    have_different_names = len(names - {None}) == 2 or are_apart_in_suite
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only
         return not have_different_names
-    shared_models = {result.model for result in first} & {result.model for result in second}
+    shared_models = _count_shared_models(first, second)
     min_shared_models = 2 if first_problems == second_problems else 1  # identical problems need more evidence
-    if have_different_names and len(shared_models) >= min_shared_models:
+    if have_different_names and shared_models >= min_shared_models:
         return False
     # HumanEval and HumanEval+ have the same ids, so the problems' hashes must match too, where both are known.
     hashes = dict(sorted(first_problems, key=lambda problem: problem[1] or ""))  # a known hash replaces None
@@ -73,6 +86,16 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     return have_same_name and (not shared_models or is_shard)
 
 
+def _count_shared_models(first: Sequence[Result], second: Sequence[Result]) -> int:
+    """How many models ran on both sets. For `benchmark score`, files or folders may be named after the models."""
+    counts = [len({result.model for result in first} & {result.model for result in second})]
+    for place_of in (_file_name, _folder):
+        a, b = ({place_of(result) for result in group if "sampling" not in result.run} for group in (first, second))
+        if len(a & b) > 1:  # a single one may be "result.json" or "results/"
+            counts.append(len(a & b))
+    return max(counts)
+
+
 def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]]:
     return frozenset((name, count.hash) for result in group for name, count in (result.problems or {}).items())
 
@@ -80,6 +103,16 @@ def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]
 def _problem_set_name(group: Sequence[Result]) -> str | None:
     names = (result.setting("problems", "name") for result in group)
     return next((name for name in names if isinstance(name, str) and name), None)
+
+
+def _suite_of(result: Result) -> Path | None:
+    """The folder of the suite that has this result. Its benchmarks may be one set with different settings."""
+    folder = Path(os.path.abspath(result.path)).parent.parent
+    return folder if result.problems and os.path.isfile(folder / COMPLETE_CELLS_FILE) else None
+
+
+def _file_name(result: Result) -> str:
+    return stem(result.path)
 
 
 def _folder(result: Result) -> str:
@@ -94,21 +127,21 @@ def _benchmark_names(groups: Sequence[Sequence[Result]], row_names: set[str]) ->
     set_names = [_problem_set_name(group) or "" for group in groups]
     # If a column's results are in several folders, those are named after the models.
     folders = [_folder(group[0]) if len(set(map(_folder, group))) == 1 else "" for group in groups]
-    files = ["" if stem(group[0].path) in row_names else stem(group[0].path) for group in groups]
+    files = ["" if _file_name(group[0]) in row_names else _file_name(group[0]) for group in groups]
     for names in (set_names, folders, files):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
     return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]
 
 
-def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
-    """A row's name for each result, by its path.
+def _model_names(
+    results: Sequence[Result], runs: Mapping[str, Result], groups: Sequence[Sequence[Result]]
+) -> dict[str, str]:
+    """A row's name for each result, by its path. `runs` has its `result_of_run`.
 
     A result of `benchmark score` is named after its sample file, which differs between benchmarks. In that case we use
     the names of the result files or of their folders instead, if that gives fewer rows.
     """
-    results = [result for group in groups for result in group]
-    runs = {result.path: result_of_run(result) for result in results}
 
     def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
@@ -129,5 +162,5 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
-    candidates = filter(tells_results_apart, [models, *places, disambiguated, of_runs])
+    candidates = filterfalse(mixes_models, filter(tells_results_apart, [models, *places, disambiguated, of_runs]))
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)

@@ -17,6 +17,7 @@ from halo_forge.results import swe_bench
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.result_file import (
     is_comparison,
+    is_result,
     looks_like_result,
     parse_object,
     read_result,
@@ -24,7 +25,7 @@ from halo_forge.results.result_file import (
     starts_like_result,
 )
 from halo_forge.results.schema import Intervals, Result
-from halo_forge.results.stages import is_decision
+from halo_forge.results.stages import in_training_order, is_decision
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.store import RunFiles
 from halo_forge.store.ownership import read_document
@@ -45,7 +46,7 @@ class LoadedResults(NamedTuple):
     notes: list[str]
 
 
-def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -> LoadedResults:
+def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False, by_stage: bool = False) -> LoadedResults:
     """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
     Settings of runs (``*.run.json``) and earlier comparisons are skipped, because a shell pattern such as
@@ -54,40 +55,44 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
     Args:
         unfinished: also read running and stopped runs, as results with `Result.unfinished`. A run that is being
             extended then gives its present state instead of its earlier result.
+        by_stage: put the stages of a training in their order, within each folder and within a pattern.
 
     Raises:
         ResultFileError: a file cannot be read or is not a result, or a folder holds none.
     """
-    loaded = LoadedResults([], [])
+    results: list[Result] = []
+    notes: list[str] = []
     seen: set[str] = set()
     is_pattern = is_shell_pattern(sources)
     for source in sources:
         if isinstance(source, Result):
-            loaded.results.append(source)
+            results.append(source)
             continue
-        path, first_new = os.fspath(source), len(loaded.results)
-        if os.path.isdir(path) and (official_result := swe_bench.read_logs(path)) is not None:
-            if (real_path := os.path.realpath(path)) not in seen:
-                seen.add(real_path)
-                loaded.results.append(official_result)
-            continue
-        files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
-        for file in files:
+        path = os.fspath(source)
+        official_result = swe_bench.read_logs(path) if os.path.isdir(path) else None
+        is_folder = os.path.isdir(path) and official_result is None
+        found: list[Result] = []
+        for file in _results_in_folder(path, notes, unfinished) if is_folder else [path]:
             run = unfinished_run(file) if unfinished else None  # x.json and x.samples.jsonl may name the same run
             if (real_path := os.path.realpath(file if run is None else run.result)) in seen:
                 continue
             seen.add(real_path)
-            if run is None:
-                _load_file(file, loaded, is_pattern=is_pattern)
-            else:
-                loaded.results.append(read_unfinished(run))
-        for result in loaded.results[first_new:]:
+            result = read_unfinished(run) if run else official_result or _load_file(file, notes, is_pattern=is_pattern)
+            if result is None or (is_folder and _is_among(result, sources)):
+                continue
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
-        loaded.results[first_new:] = _baseline_first(loaded.results[first_new:])
-    loaded.notes.extend(_missed_by_pattern(sources, seen))
-    results = _baseline_first(loaded.results) if is_pattern else loaded.results
-    return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, loaded.notes)), loaded.notes)
+            found.append(result)
+        results += _in_order(found, by_stage=by_stage)
+    notes += _missed_by_pattern(sources, seen)
+    results = _in_order(results, by_stage=by_stage) if is_pattern else results
+    return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, notes)), notes)
+
+
+def _is_among(result: Result, sources: Sequence[ResultSource]) -> bool:
+    """Whether the caller has passed this file's result as an object. One of an earlier run may have the same path."""
+    same_counts = (source for source in sources if isinstance(source, Result) and source.problems == result.problems)
+    return any(os.path.realpath(source.path) == os.path.realpath(result.path) for source in same_counts)
 
 
 def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Iterator[str]:
@@ -99,9 +104,11 @@ def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Itera
             yield f"{quote_path(str(run.result))} is left out, {why}; name it too, or its folder"
 
 
-def _baseline_first(results: list[Result]) -> list[Result]:
-    """Sorting by name may have swapped the two results of `benchmark decide`, which would invert ``--require``."""
-    return results[::-1] if is_decision(results[::-1]) else results
+def _in_order(results: list[Result], *, by_stage: bool) -> list[Result]:
+    """Reorder results that come in the order of their files' names, and not in one that the user chose."""
+    if is_decision(results):  # with its candidate first, ``--require`` would be inverted
+        return sorted(results, key=lambda result: result.setting("looks", "role") != "baseline")
+    return in_training_order(results) if by_stage else results
 
 
 def is_shell_pattern(sources: Sequence[ResultSource]) -> bool:
@@ -114,12 +121,6 @@ def _is_settings(path: str) -> bool:
     with suppress(OSError, ValueError):
         return path.endswith(_RUN_JSON) and not swe_bench.is_report(read_document(Path(path)))
     return True
-
-
-def is_unordered(sources: Sequence[ResultSource]) -> bool:
-    """Whether the results come in the order of their files' names, and not in one that the user chose."""
-    is_one_folder = len(sources) == 1 and not isinstance(sources[0], Result) and os.path.isdir(sources[0])
-    return is_one_folder or is_shell_pattern(sources)
 
 
 def unfinished_run(path: str) -> RunFiles | None:
@@ -135,16 +136,16 @@ def _unfinished_error(result: Result) -> ResultFileError:
     )
 
 
-def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
-    """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
+def _load_file(path: str, notes: list[str], *, is_pattern: bool) -> Result | None:
+    """The result in a file. A file of another known kind has none, and may add to `notes`."""
     if _is_settings(path) and os.path.isfile(path):
         if (run := files_of_run(path)) is not None and not run.result.exists():
-            loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
-        return
+            notes.append(f"{quote_path(path)} belongs to a run that has no result yet")
+        return None
     if (run := unfinished_run(path)) is not None:
         if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
             raise _unfinished_error(read_unfinished(run))
-        loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
+        notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
     owner = files_of_run(re.sub(r"\.\w+\.jsonl$", ".json", path))  # ``results/*`` matches x.problems.jsonl too
     if owner is not None and Path(path) in set(owner.all()) - {owner.result, owner.samples}:
         advice = f"name {quote_path(str(owner.result))}, or its folder"
@@ -152,19 +153,19 @@ def _load_file(path: str, loaded: LoadedResults, *, is_pattern: bool) -> None:
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them", extension=".json") as stream:
         if _has_sample_lines(path):
-            loaded.results.append(_with_facts_of_run(read_sample_lines(stream, source)))
-            return
+            return _with_facts_of_run(read_sample_lines(stream, source))
         data = parse_object(read_text(stream, source), source)
     if is_comparison(data):
-        loaded.notes.append(f"{quote_path(path)} is an earlier comparison, not a result; skipped")
+        notes.append(f"{quote_path(path)} is an earlier comparison, not a result; skipped")
     elif is_summary(data):
-        loaded.notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
+        notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
     elif swe_bench.is_report(data):
-        loaded.results.append(swe_bench.read_report(data, source))
-    elif is_pattern and "pass_at_k" not in data and not _is_output_of_run(Path(path)):
-        loaded.notes.append(f"{quote_path(path)} is not a result; skipped")
+        return swe_bench.read_report(data, source)
+    elif is_pattern and not is_result(data) and not _is_output_of_run(Path(path)):
+        notes.append(f"{quote_path(path)} is not a result; skipped")
     else:
-        loaded.results.append(read_result(data, source))
+        return read_result(data, source)
+    return None
 
 
 def result_of_run(result: Result) -> Result:
@@ -195,8 +196,10 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     # On other file systems, macOS adds "._x.json" with the attributes of "x.json". Such files would look like a run.
     files = [entry for entry in _current_entries(Path(path)) if not (entry.is_dir() or entry.name.startswith("._"))]
     results = [str(file) for file in files if _may_be_result(file)]
-    runs = (files_of_run(file) for file in files if file.name.endswith(_RUN_JSON))
-    without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
+    links = [str(file) for file in files if not os.path.exists(file)]  # such as "latest.json", before its run ends
+    runs = map(unfinished_run, links + [str(file) for file in files if file.name.endswith(_RUN_JSON)])
+    by_real_path = {os.path.realpath(run.result): str(run.result) for run in runs if run and not run.result.exists()}
+    without_result = sorted(by_real_path.values())
     if unfinished:
         results += without_result
     else:
@@ -204,7 +207,7 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     if not results:
         advice = "name the result files themselves"
         if without_result:
-            advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
+            advice = f"the run of {stem(without_result[0])} is not finished"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results

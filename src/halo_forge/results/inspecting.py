@@ -6,12 +6,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.companion_files import files_of_result, scope_of, stored_problems, with_stored_ids
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
@@ -68,14 +71,18 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 
 
 def overview_of(result: Result) -> Overview:
-    """The overview of a result file. It is empty if the samples are not beside the file."""
+    """The overview of a result file. It is empty if its own samples are not beside the file."""
     overview = Overview()
     with suppress(ResultFileError, OSError):
         files = files_of_result(result)
+        if result.unfinished is not None:  # its stored problems may be those of an earlier command
+            return overview_of_unfinished(files)[1]
         follower = StoreFollower(files, scope_of(result, stored_problems(files)).has)
         overview.add(follower.read_new())
         overview.playing = tuple(follower.playing.values())
-    return overview
+    judged = (ids for kind, ids in overview.failed.items() if kind.outcome is not Outcome.JUDGE_ERROR)
+    counted = Counter({name: count.n - count.c for name, count in (with_stored_ids(result).problems or {}).items()})
+    return Overview() if counted and counted != Counter(chain.from_iterable(judged)) else overview
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +94,7 @@ class ProblemSamples:
         judged: each sample's tries, with their numbers.
         waiting: the samples that have no verdict yet.
         playing: the steps so far of each episode that has not ended, by its index.
+        counts_differ: whether a finished result counts other verdicts, as after a partial copy.
     """
 
     id: str
@@ -94,6 +102,7 @@ class ProblemSamples:
     judged: list[tuple[int, JudgedSample]]
     waiting: list[Sample]
     playing: dict[int, tuple[Step, ...]]
+    counts_differ: bool = False
 
 
 class _NoSuchProblem(UserError):
@@ -109,15 +118,23 @@ class _NoSuchProblem(UserError):
         super().__init__(message)
 
 
+class _NoSamples(ResultFileError):
+    """Only the result file is there."""
+
+
 def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result, ProblemSamples]]:
-    """`samples_of` for each result that has the problem. Among several benchmarks or shards, only some do."""
-    found = []
+    """`samples_of` for each result that has samples of the problem. Among benchmarks or shards, only some do."""
+    found, without_samples = [], []
     errors: dict[str | None, _NoSuchProblem] = {}  # by the id that each suggests
     for result in results:
         try:
             found.append((result, samples_of(result, problem_id)))
         except _NoSuchProblem as error:
             errors.setdefault(error.closest_id, error)
+        except _NoSamples as error:
+            without_samples.append(error)
+    if without_samples and not found:
+        raise without_samples[0]
     if errors and not found:
         raise errors[closest(problem_id, filter(None, errors))]
     return found
@@ -125,11 +142,11 @@ def samples_in(results: Iterable[Result], problem_id: str) -> list[tuple[Result,
 
 def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
-    files = files_of_result(result)
+    files, counts = files_of_result(result), with_stored_ids(result).problems or {}
     if result.unfinished is None and not files.samples.exists():
-        if (ids := with_stored_ids(result).problems) and problem_id not in ids:
-            raise _NoSuchProblem(result, problem_id, list(ids))
-        raise ResultFileError(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
+        if counts and problem_id not in counts:
+            raise _NoSuchProblem(result, problem_id, list(counts))
+        raise _NoSamples(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
     problems = stored_problems(files)
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:
@@ -141,7 +158,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         raise ResultFileError(
             f"{quote_path(str(error.filename or files.result))}: cannot be read: {error.strerror}"
         ) from None
-    known_ids = [*problems, *(with_stored_ids(result).problems or ())]
+    known_ids = [*problems, *counts]
     # If all of the result's problems are stored, any other samples are those of another command.
     knows_all = result.unfinished is None and len(problems) == result.setting("problems", "count")
     if pending is not None:  # the problems file may still be that of the earlier result
@@ -151,10 +168,11 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     waiting += _waiting_tries(result, files, judged)
-    prompt = problems[problem_id].prompt if problem_id in problems else None
-    if result.setting("sampling", "agent") is not None:
-        prompt = _agent_prompt(result, [first.sample for first in first_tries] + waiting, prompt)
-    return ProblemSamples(problem_id, prompt, judged, waiting, playing)
+    prompt = _prompt(result, [first.sample for first in first_tries] + waiting, problems.get(problem_id))
+    passes = [first.verdict.passed for first in first_tries if first.verdict.outcome is not Outcome.JUDGE_ERROR]
+    count = counts.get(problem_id) if result.unfinished is None else None
+    counts_differ = count is not None and (count.n, count.c) != (len(passes), sum(passes))
+    return ProblemSamples(problem_id, prompt, judged, waiting, playing, counts_differ)
 
 
 def _waiting_tries(result: Result, files: RunFiles, judged: Iterable[tuple[int, JudgedSample]]) -> Iterator[Sample]:
@@ -166,10 +184,11 @@ def _waiting_tries(result: Result, files: RunFiles, judged: Iterable[tuple[int, 
             yield from (line.sample for line in lines if line.sample.key == key and line.sample.error is None)
 
 
-def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str | None) -> str | None:
-    """The task as the agent got it. It differs from the problem's prompt, and only an episode stores it."""
+def _prompt(result: Result, samples: Iterable[Sample], problem: StoredProblem | None) -> str | None:
+    """What the model was asked. An agent's task differs from the problem's prompt, and only an episode stores it."""
     for sample in samples:
         if sample.episode is not None and not sample.episode.lacks_requests:
             return sample.episode.task
     has_program = result.setting("sampling", "agent", "program") is not None
-    return problem_prompt if has_program else None
+    is_own_agent = result.setting("sampling", "agent") is not None and not has_program
+    return None if problem is None or is_own_agent else problem.prompt

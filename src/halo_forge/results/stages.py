@@ -31,9 +31,10 @@ def stage_numbers(results: Sequence[Result], *, named: int = 0) -> list[int | No
     """Each result's position in the order of training; ``None`` if it is not a stage.
 
     Only one training counts, and only if the results have at least two of its stages. It is the one with the most
-    stages among the first `named` results, and in a tie among all results.
+    stages among the first `named` results, and in a tie among all results. Checkpoints lose a second tie, because any
+    `BASE` counts as theirs.
     """
-    trainings = (_numbers_from_steps(results), *_numbers_from_stage_ids(results), _numbers_from_names(results))
+    trainings = (*_numbers_from_stage_ids(results), _numbers_from_names(results), _numbers_from_steps(results))
     chosen = max(trainings, key=lambda numbers: (len(set(numbers[:named]) - {None}), len(set(numbers) - {None})))
     return chosen if len(set(chosen) - {None}) > 1 else [None] * len(results)
 
@@ -43,8 +44,8 @@ def is_greedy(result: Result) -> bool:
 
 
 def is_decision(results: Sequence[Result]) -> bool:
-    """Whether these are the baseline and the candidate of `benchmark decide`, in this order."""
-    return [result.setting("looks", "role") for result in results] == ["baseline", "candidate"]
+    """Whether these are only baselines and candidates of `benchmark decide`."""
+    return {str(result.setting("looks", "role")) for result in results} == {"baseline", "candidate"}
 
 
 def in_training_order(results: Sequence[Result]) -> list[Result]:
@@ -66,8 +67,13 @@ def _file_path(result: Result) -> str:
     return result.path.removesuffix(".json")
 
 
+def _link_target(result: Result) -> str:
+    """A folder's result is read once, and perhaps through a link such as ``best.json``."""
+    return os.path.realpath(result.path).removesuffix(".json")
+
+
 def _is_base(result: Result) -> bool:
-    return BASE in (result.name, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
+    return BASE in (result.name, result.model, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:
@@ -111,5 +117,5 @@ def _numbers_from_paths(
             return [None] * len(results)
         return [None if match is None else int(match["number"] or 0) for match in matches]
 
-    by_model, by_file = numbers(_model_path), numbers(_file_path)
-    return [file if model is None else model for model, file in zip(by_model, by_file, strict=True)]
+    by_each_path = zip(*map(numbers, (_model_path, _file_path, _link_target)), strict=True)
+    return [next((number for number in found if number is not None), None) for found in by_each_path]

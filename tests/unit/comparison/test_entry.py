@@ -373,3 +373,57 @@ def test_python_callers_may_name_results_in_their_home_directory(
     for name in "ab":
         write_result(tmp_path / f"{name}.json", [(1, 0), (1, 1)])
     assert halo_forge.compare("~/a.json", Path("~/b.json"), baseline="~/b.json").baseline == "b"
+
+
+def test_a_gate_tests_no_other_result_in_place_of_its_candidate() -> None:
+    base, _ = write("r/base", "r/archive/old")
+    Path("r/new.run.json").write_text('{"problems": {}}')
+    for sources in ([*as_pattern([base]), "r/new.run.json"], [base, base]):
+        assert refusal(gather, sources, is_gate=True).startswith("only r/base.json to compare")
+    for sources in ([base], as_pattern([base])):
+        assert gathered(sources, is_gate=True)[0] == ["base", "old"]
+
+
+def test_decisions_on_several_benchmarks_keep_their_baseline() -> None:
+    for benchmark in "xy":
+        for name, role in (("z", "baseline"), ("a", "candidate")):
+            settings = {"run.looks": {"role": role}, "run.problems": {"name": benchmark}}
+            write_result(Path(f"r/{benchmark}/{name}.json"), COUNTS, **settings)
+    assert compare(["r"], require="better").baseline == "z"
+
+
+def test_the_stages_in_a_folder_are_sorted_beside_files_that_keep_their_places() -> None:
+    *_, other = write("r/cycle_1", "r/sft", "other")
+    assert gathered(["r", other])[0] == ["sft", "cycle_1", "other"]
+    assert gathered(["r", other], is_gate=True)[0] == ["cycle_1", "sft", "other"]
+    assert gathered(["r/cycle_1.json", "r/sft.json"])[0] == ["cycle_1", "sft"]
+
+
+def test_a_link_to_a_stage_does_not_become_the_baseline() -> None:
+    write("r/cycle_1", "r/cycle_2", "r/sft")
+    Path("r/best.json").symlink_to("cycle_2.json")
+    assert gathered(["r"])[0] == ["sft", "cycle_1", "cycle_2"]
+
+
+def test_a_result_that_is_also_in_a_named_folder_counts_once() -> None:
+    base, _ = load_results(write("r/base", "r/new")).results
+    assert [found.name for found in gather([base, "r"]).results] == ["base", "new"]
+    write("r/base", counts=COUNTS[::-1])  # a later run
+    assert len(gather([base, "r"]).results) == 3
+
+
+@pytest.mark.parametrize(("first", "other"), [("cycle_1", "other/cycle_1"), ("base", "other/checkpoint-5")])
+def test_another_training_in_a_subfolder_does_not_hide_the_stages_of_a_pattern(first: str, other: str) -> None:
+    for file, model in ((first, f"m/{first}"), ("sft", "sft"), ("more/x", "m/cycle_2"), (other, other)):
+        write_result(Path(f"r/{file}.json"), COUNTS, **{"run.model.source": model})
+    assert set(gathered(as_pattern([f"r/{first}.json", "r/sft.json"]))[0]) == {first, "sft", "x"}
+
+
+def test_a_file_name_is_a_baseline_if_its_results_share_a_row() -> None:
+    results = [cell(model, name, 5, path=f"{name}/new-{model}.json") for model in "ab" for name in "xy"]
+    assert compare(results, baseline="new-b").baseline == "b"
+
+
+def test_a_baseline_that_fits_several_rows_is_not_said_to_fit_none() -> None:
+    files = write("x/base", "x/new", "y/new")
+    assert refusal(compare, files, baseline="new") == "--baseline new: names several results; choose from x/new, y/new"

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from halo_forge.comparison import Rule, side_by_side
 from halo_forge.comparison.decision import Decision
-from halo_forge.comparison.grid import as_grid
+from halo_forge.comparison.grid import COMPLETE_CELLS_FILE, as_grid
 from halo_forge.comparison.interim import Evidence, Look, Question
 from halo_forge.comparison.resources import RESOURCES, trade_offs
 from halo_forge.report import decision_text, table_formats
+from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
-from support.comparing import changed
+from support.comparing import changed, write_result
 from unit.comparison.test_leaderboard import GRID, board_of, cell
 
 
@@ -184,3 +186,41 @@ def test_a_notebook_shows_the_markdown_report() -> None:
     comparison, board = side_by_side(GRID[:2]), board_of(GRID)
     assert comparison._repr_markdown_() == table_formats.to_markdown(comparison)
     assert board._repr_markdown_() == table_formats.to_markdown(board)
+
+
+def test_samples_of_different_models_share_no_row_though_their_files_have_one_name(tmp_path: Path) -> None:
+    for file, model in (("x/1", "a"), ("x/2", "b"), ("y/1", "b"), ("y/2", "a")):
+        write_result(
+            tmp_path / f"{file}.json", [(1, 1)], **{"run.model.name": model, "run.problems": {"name": file[0]}}
+        )
+        (tmp_path / f"{file}.samples.jsonl").write_text('{"task_id": "p0", "passed": true}')
+    cells = as_grid(load_results(sorted(tmp_path.glob("*/*.samples.jsonl"))).results)
+    assert list(cells or ()) == [("a", "x"), ("b", "x"), ("b", "y"), ("a", "y")]
+
+
+@pytest.mark.parametrize("layout", ["{ids}/{model}.json", "{model}/{ids}.json"])
+def test_scored_samples_on_two_sets_with_one_name_are_arranged_by_their_paths(layout: str) -> None:
+    scored = [on(model + ids, "test", ids, layout.format(model=model, ids=ids)) for model in "ab" for ids in "pq"]
+    for result in scored:
+        del result.run["sampling"]
+    assert list(as_grid(scored) or ()) == [("a", "p"), ("a", "q"), ("b", "p"), ("b", "q")]
+
+
+@pytest.mark.parametrize("layout", ["{name}/{model}.json", "{model}/{name}.json"])
+def test_totals_without_a_set_join_the_benchmark_that_their_path_names(layout: str) -> None:
+    results = [on("a", name, ids, layout.format(model="a", name=name)) for name, ids in ("xp", "yq")]
+    totals = on("paper", None, "", layout.format(model="paper", name="y"))
+    assert list(as_grid([*results, totals]) or ()) == [("a", "x"), ("a", "y"), ("paper", "y")]
+
+
+def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
+    cells = [(model, name) for model in "ab" for name in ("fast", "slow")]
+    results = [on(model, "x", "p", f"{tmp_path}/{name}/{model}.json") for model, name in cells]
+    assert as_grid(results) is None
+    (tmp_path / COMPLETE_CELLS_FILE).touch()
+    assert list(as_grid(results) or ()) == cells
+
+    (tmp_path / "second").mkdir()
+    (tmp_path / "second" / COMPLETE_CELLS_FILE).touch()
+    of_second_suite = on("c", "x", "p", f"{tmp_path}/second/slow/c.json")
+    assert list(as_grid([*results, of_second_suite]) or ()) == [*cells, ("c", "slow")]

@@ -291,3 +291,24 @@ def test_a_file_of_tries_that_was_copied_in_part_is_noticed(result: Result, tmp_
         judge(second, sample(0, "p"), Outcome.ACCEPTED)
     for counted, gaps in ((1, ()), (2, ("Not all later tries: x.tries has 1 of the 2 that the result counts.",))):
         assert evidence_of(result.model_copy(update={"later_tries": {2: LaterTry(samples=counted)}})).gaps == gaps
+
+
+def test_the_samples_of_another_run_are_not_shown_as_those_of_a_result(result: Result) -> None:
+    replaced = result.model_copy(update={"problems": dict.fromkeys(COUNTS, ProblemCount(n=1, c=1))})
+    for shown, is_foreign in ((result, False), (replaced, True)):
+        lines = ProblemView(is_full=False).lines(shown, samples_of(shown, "p"))
+        assert any("do not belong" in line.plain for line in lines) == is_foreign
+        assert (overview_of(shown).failed == {}) == is_foreign
+
+
+def test_a_result_without_samples_does_not_keep_the_others_from_being_shown(result: Result, tmp_path: Path) -> None:
+    copied = result.model_copy(update={"path": str(tmp_path / "copied.json")})
+    assert [shown.path for shown, _ in samples_in([copied, result], "q")] == [result.path]
+
+
+def test_a_file_of_episodes_shows_the_task_that_the_agent_got(result: Result, tmp_path: Path) -> None:
+    episode = replace(Episode(AgentFormat.TOOLS, "", "", (), Ending.FINISHED), task="Do it in solution.py.")
+    with RunStore.open(tmp_path / "x.json", IDENTITY) as store:
+        judge(store, replace(sample(1, "p"), episode=episode), Outcome.WRONG_ANSWER)
+    (from_lines,) = load_results([tmp_path / "x.samples.jsonl"]).results
+    assert samples_of(from_lines, "p").prompt == episode.task

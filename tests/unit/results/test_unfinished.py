@@ -20,7 +20,7 @@ from halo_forge.report.tries_text import gain_lines
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import evidence_of
-from halo_forge.results.inspecting import samples_of
+from halo_forge.results.inspecting import overview_of, samples_of
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
 from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
@@ -388,3 +388,25 @@ def test_importing_the_value_of_a_long_prompt_is_no_missing_package(
     error = replace(verdict(sample(0), Outcome.RUNTIME_ERROR), detail="ModuleNotFoundError: No module named 'config'")
     store.add_judged(sample(0), error, TIMES)
     assert read_unfinished(store.files).missing_modules == missing
+
+
+def test_a_link_to_an_unfinished_run_is_not_silently_left_out_of_its_folder(store: RunStore, tmp_path: Path) -> None:
+    (tmp_path / "links").mkdir()
+    (tmp_path / "links" / "latest.json").symlink_to(store.files.result)
+    for folder in (tmp_path / "links", tmp_path):
+        assert [result.path for result in load_results([folder], unfinished=True).results] == [str(store.files.result)]
+    with pytest.raises(ResultFileError, match="the run of x is not finished"):
+        load_results([tmp_path / "links"])
+
+
+def test_the_failures_of_an_earlier_command_are_not_listed(store: RunStore) -> None:
+    store.write_problems([to_stored(replace(PROBLEMS["p"], id="earlier"))])
+    for name in ("earlier", "p"):
+        judge(store, sample(0, name), Outcome.WRONG_ANSWER)
+    assert [*overview_of(read_unfinished(store.files)).failed.values()] == [["p"]]
+
+
+def test_the_prompts_that_an_extended_run_has_not_stored_yet_are_not_called_unreadable(store: RunStore) -> None:
+    store.write_problems([to_stored(PROBLEMS["p"])])
+    judge(store, sample(0, "q"))
+    assert evidence_of(read_unfinished(store.files)).gaps == ()
