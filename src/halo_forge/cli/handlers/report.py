@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
-from itertools import chain
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
@@ -35,6 +34,7 @@ from halo_forge.types import JSONObject
 
 _MAX_ID_CHARS = 60  # keeps file names below the limit of 255 bytes
 _MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # a larger file is a result, because a summary has only a few numbers per step
+_Trajectories = tuple[Result, Path, list[Output]]  # a result, its folder, and the file of each of its episodes
 
 
 def report_results(options: ReportOptions) -> None:
@@ -54,7 +54,7 @@ def report_results(options: ReportOptions) -> None:
 
     reports = {} if page is None and folder is None else render_reports(comparison(), page, folder)
     trajectories = [] if options.atif is None else _trajectory_outputs(results, Path(options.atif))
-    declare(reads=files_of(results), writes=[*reports, *chain.from_iterable(trajectories)])
+    declare(reads=files_of(results), writes=[*reports, *(file for _, _, files in trajectories for file in files)])
 
     has_comparison_options = ks is not None or options.baseline is not None
     if options.show is not None:
@@ -65,8 +65,7 @@ def report_results(options: ReportOptions) -> None:
         if options.baseline is None:
             note_baseline(comparison(), options.results)
         print_comparison(comparison(), output_format)
-    if options.atif is not None:
-        _write_trajectories(results, Path(options.atif), trajectories)
+    _write_trajectories(trajectories)
     write_reports(reports)
 
 
@@ -104,11 +103,7 @@ def _is_one_run(results: Sequence[Result]) -> bool:
     return len(results) == 1 and "verifier" in results[0].run and "outcomes" in results[0].model_fields_set
 
 
-def _trajectory_folders(results: Sequence[Result], folder: Path) -> list[Path]:
-    return [folder] if len(results) == 1 else [folder / safe_name(result.name) for result in results]
-
-
-def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[list[Output]]:
+def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[_Trajectories]:
     """For each result, the file ``PROBLEM-INDEX.json`` of each episode. Several results get a subfolder each."""
 
     def has_session(session: str, file: Path) -> bool:
@@ -116,9 +111,10 @@ def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[list[Ou
 
     check_writable(folder, f"--atif {quote_path(str(folder))}")
     used_paths = {path.resolve() for path in files_of(results)}
-    outputs: list[list[Output]] = []
-    for result, directory in zip(results, _trajectory_folders(results, folder), strict=True):
-        outputs.append([])
+    trajectories = []
+    for result in results:
+        directory = folder if len(results) == 1 else folder / safe_name(result.name)
+        outputs = []
         for judged in episodes_of(result):
             stem = f"{safe_name(judged.sample.problem_id)[:_MAX_ID_CHARS]}-{judged.sample.index}"
             file, repeats = directory / f"{stem}.json", 0
@@ -126,12 +122,13 @@ def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[list[Ou
                 repeats += 1
                 file = directory / f"{stem}.{repeats}.json"
             used_paths.add(file.resolve())
-            outputs[-1].append(Output(file, partial(has_session, session_id(result, judged)), "--atif"))
-    return outputs
+            outputs.append(Output(file, partial(has_session, session_id(result, judged)), "--atif"))
+        trajectories.append((result, directory, outputs))
+    return trajectories
 
 
-def _write_trajectories(results: Sequence[Result], folder: Path, outputs: Sequence[Sequence[Output]]) -> None:
-    for result, directory, files in zip(results, _trajectory_folders(results, folder), outputs, strict=True):
+def _write_trajectories(trajectories: Sequence[_Trajectories]) -> None:
+    for result, directory, files in trajectories:
         for file, judged in zip(files, episodes_of(result), strict=False):  # a running run may have more by now
             write_file(file.path, encode_document(trajectory(result, judged)))
         note(f"ATIF     {directory} ({pluralise(len(files), 'episode')})")
