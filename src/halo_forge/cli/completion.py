@@ -11,11 +11,18 @@ def _names_in(constant: str) -> Callable[[], list[str]]:
     return lambda: list(resolve_name(constant))
 
 
+def _names_from(function: str) -> Callable[[], list[str]]:
+    """Like `_names_in`, for a function that returns the names."""
+    return lambda: list(resolve_name(function)())
+
+
+agent_programs = _names_from("halo_forge.solvers.program.definition:shipped_programs")
 models = _names_in("halo_forge.models.built_in:MODELS")
 protocols = _names_in("halo_forge.answers.protocols:PROTOCOLS")
 reasoning_efforts = _names_in("halo_forge.models.base:REASONING_EFFORTS")
 sandboxes = _names_in("halo_forge.sandbox.base:SANDBOX_NAMES")
 trackers = _names_in("halo_forge.report.tracking.base:TRACKERS")
+verifiers = _names_from("halo_forge.verifiers.registry:verifier_names")
 
 
 def problem_sets() -> list[str]:
@@ -30,18 +37,6 @@ def engines() -> list[str]:
     from halo_forge.models.registry import AUTO, engine_names
 
     return [AUTO, *engine_names()]
-
-
-def agent_programs() -> list[str]:
-    from halo_forge.solvers.program.definition import shipped_programs
-
-    return shipped_programs()
-
-
-def verifiers() -> list[str]:
-    from halo_forge.verifiers.registry import verifier_names
-
-    return verifier_names()
 
 
 def gates() -> list[str]:
