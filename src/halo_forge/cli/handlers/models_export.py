@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import fields
 from pathlib import Path
 
 from halo_forge.cli.commands.export import ModelExportOptions
@@ -54,9 +53,8 @@ def run_export(options: ModelExportOptions) -> int:
 
 def _requested_check(options: ModelExportOptions) -> ExportCheck | None:
     """The comparison that ``--check`` asks for. Options for the check are rejected if ``--check`` is missing."""
-    defaults = {field.name: field.default for field in fields(options)}
     check_options = given_options(options, DecideSettings.model_fields.keys() - ModelExportSpec.model_fields.keys())
-    changed = {name: value for name, value in check_options.items() if value != defaults[name]}
+    changed = {name: value for name, value in check_options.items() if value != getattr(ModelExportOptions, name)}
     if options.check is not None:
         return ExportCheck.of(options.check, changed)
     if changed:
