@@ -25,8 +25,7 @@ from halo_forge.store import RunFiles
 def run_benchmark(options: RunOptions) -> int:
     settings = given_options(options, RunSpec.model_fields)
     if options.config is not None:
-        with Display(err()) as display:
-            settings = read_suite(options.config).one_run(typed_options(settings, options.context), display)
+        settings = read_suite(options.config).one_run(typed_options(settings, options.context), Display(err()))
     spec = RunSpec(**settings)
     try:
         return _execute(spec, options)

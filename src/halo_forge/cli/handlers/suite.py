@@ -30,8 +30,7 @@ def measure_suite(options: SuiteOptions) -> int:
 
 def measure_folder(options: CheckpointsOptions) -> int:
     settings = given_options(options, RunSpec.model_fields.keys() - {"html", "fresh", "rejudge"})
-    with Display(err()) as display:
-        suite = as_suite(Path(options.folder), options.base, settings, display)
+    suite = as_suite(Path(options.folder), options.base, settings, Display(err()))
     suite = suite.with_options(html=options.html, fresh=options.fresh, rejudge=options.rejudge)
     if options.dry_run:
         return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
