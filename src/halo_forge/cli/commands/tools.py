@@ -43,19 +43,18 @@ class CheckOptions(ProblemOptions, JudgingOptions):
     the command or its files, 3 something could not be judged, 130 stopped.
     """
 
-    COMMON = ("output", "mutants", "fresh")
     LEFT_OUT: ClassVar = {
         "prompts": "the set is the command's argument",
         "shard": "audits cannot be merged; --cluster spreads one over machines",
     }
 
     problem_set: SetArgument
-    mutants: Annotated[
-        bool, typer.Option("--mutants", help="Also judge up to 20 mutants of each Python reference solution.")
-    ] = False
     output: Annotated[
         str | None, options.output_option("FILE", "The file for the ids worth keeping.", "results/SET.keep.txt")
     ] = None
+    mutants: Annotated[
+        bool, typer.Option("--mutants", help="Also judge up to 20 mutants of each Python reference solution.")
+    ] = False
     fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
 
 
