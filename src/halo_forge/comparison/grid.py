@@ -16,7 +16,8 @@ from halo_forge.errors import quote_path
 from halo_forge.results.find import result_of_run
 from halo_forge.results.schema import Result
 
-COMPLETE_CELLS_FILE = ".complete"  # in the folder of a suite
+# A file in a suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
+COMPLETE_CELLS_FILE = ".complete"
 
 Cells = dict[tuple[str, str], Result]
 """Results by the names of their model and their benchmark."""

@@ -40,7 +40,6 @@ from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
 _Cell = tuple[str, str]  # a model and a benchmark
-# A file in the suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
 
 
 @dataclass(frozen=True, slots=True)
