@@ -278,7 +278,7 @@ class Summary:
             common_failure=self._failures.most_common(has_options=has_sampling_options(run)),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
-            judged_by=_judged_by(scored or tallies),
+            judged_by=judged_by([tally.problem for tally in scored or tallies]),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems=problems,
             run=run,
@@ -351,9 +351,10 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
     return sum(rates) / len(rates) if rates else None
 
 
-def _judged_by(tallies: Sequence[_Tally]) -> str:
+def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
-    kinds = {"tests" if tally.problem.has_tests else "compile" for tally in tallies}
+    facts = (ProblemFacts.of(problem) if isinstance(problem, Problem) else problem for problem in problems)
+    kinds = {"tests" if problem.has_tests else "compile" for problem in facts}
     return "mixed" if len(kinds) > 1 else next(iter(kinds), "tests")
 
 
