@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Sequence, Set
 
 from halo_forge._util.text import end_of_brackets, indent_of, without_spaces
 from halo_forge.data.from_repo.commits.change import LEXERS, Change, Edit, language_of
@@ -41,27 +40,20 @@ _COMMON_WORDS = frozenset(
 )
 
 
-class _Calls(NamedTuple):
-    """The names that a change calls more often than before, and those whose calls it alters or moves."""
-
-    added: set[str]
-    changed: set[str]
-
-
 def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dict[str, str]:
     """Map each of `tests` that mocks a new call to that call's name. Calls that `description` names are ignored."""
-    calls = _introduced_calls(change.source, description)
+    changed, added = _introduced_calls(change.source, description)
     call_by_test: dict[str, str] = {}
     helper_file_call: str | None = None
     for edit in change.tests:
         old_tests, old_rest = split_tests(edit.before)
         new_tests, new_rest = split_tests(edit.after)
-        fixture_call = _mocked_call(old_rest, new_rest, calls)  # in a fixture, or in setUp
+        fixture_call = _mocked_call(old_rest, new_rest, changed, added)  # in a fixture, or in setUp
         # A mock in a file that defines no tests, such as conftest.py, may affect every test.
         if not new_tests:
             helper_file_call = helper_file_call or fixture_call
         for name, source in new_tests.items():
-            own_call = _mocked_call(old_tests.get(name, ""), source, calls)
+            own_call = _mocked_call(old_tests.get(name, ""), source, changed, added)
             if call := own_call or fixture_call:
                 call_by_test[name] = call
     mocking = {}
@@ -72,10 +64,10 @@ def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dic
     return mocking
 
 
-def _mocked_call(before: str, after: str, calls: _Calls) -> str | None:
+def _mocked_call(before: str, after: str, changed: Set[str], added: Set[str]) -> str | None:
     """The name of a new or changed call that the test code now mocks, or whose new arguments it checks."""
-    newly_mocked = calls.added & set(_mocked_names(after) - _mocked_names(before))
-    newly_checked = (calls.added | calls.changed) & _names_with_new_expectation(before, after)
+    newly_mocked = added & set(_mocked_names(after) - _mocked_names(before))
+    newly_checked = changed & _names_with_new_expectation(before, after)
     return min(newly_mocked | newly_checked, default=None)
 
 
@@ -95,13 +87,14 @@ def _names_with_new_expectation(before: str, after: str) -> set[str]:
     return names
 
 
-def _introduced_calls(edits: Sequence[Edit], description: str) -> _Calls:
+def _introduced_calls(edits: Sequence[Edit], description: str) -> tuple[set[str], set[str]]:
+    """The names whose calls are new, altered or moved, and those of them that are called more often than before."""
     before = Counter(call for edit in edits for call in _calls(edit.path, edit.before))
     after = Counter(call for edit in edits for call in _calls(edit.path, edit.after))
     new, removed = (Counter(name for name, _ in calls.elements()) for calls in (after - before, before - after))
-    unmentioned = {name for name in new if not _is_mentioned(name, description)}
-    added = {name for name in unmentioned if new[name] > removed[name]}
-    return _Calls(added, unmentioned - added)
+    changed = {name for name in new if not _is_mentioned(name, description)}
+    added = {name for name in changed if new[name] > removed[name]}
+    return changed, added
 
 
 def _calls(path: str, text: str) -> Iterator[tuple[str, str]]:
