@@ -117,23 +117,20 @@ def _build_command(name: str, command: Command) -> Any:
 
 
 def _format_options(options: type[Options], parameters: list[Any], context: Any, formatter: Any) -> None:
-    arguments: list[tuple[str, str]] = []
-    records: dict[str, tuple[str, str]] = {}  # the usage and the help text, by option name
+    records: dict[str, tuple[str, str]] = {}  # the usage and the help text, by parameter name
     for parameter in parameters:
         if (record := parameter.get_help_record(context)) is None:
             continue
         usage, text = record
         text = _DEFAULT_IN_PARENTHESES.sub(r"[default: \1]", text)  # typer puts a textual default in parentheses
-        if parameter.param_type_name == "argument":
-            arguments.append((usage, text))
-        else:
-            records[parameter.name] = (usage, text)
+        records[parameter.name] = (usage, text)
 
     def take(names: Iterable[str]) -> list[tuple[str, str]]:
         return [records.pop(name) for name in names if name in records]
 
+    arguments = [parameter.name for parameter in parameters if parameter.param_type_name == "argument"]
     groups = [group for group in options.__mro__ if issubclass(group, Options)]
-    tables = {"Arguments": arguments, _COMMON_HEADING: take(options.COMMON)}
+    tables = {"Arguments": take(arguments), _COMMON_HEADING: take(options.COMMON)}
     tables |= {group.HEADING: [] for group in groups}  # fixes the order of the headings
     for group in reversed(groups):  # a command may redefine an option, which stays in its group
         tables[group.HEADING] += take(inspect.get_annotations(group))
