@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import base64
 import hashlib
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
 from halo_forge._util.masking import find_secrets, masked
 from halo_forge.data.from_repo import environments
-from halo_forge.data.from_repo.commits.missing_requirements import MissingPackages
+from halo_forge.data.from_repo.commits.missing_requirements import count_missing_packages
 from halo_forge.data.from_repo.commits.python_runner import python_runner
 from halo_forge.data.from_repo.commits.runners import PYTEST
 from halo_forge.data.from_repo.history import History
@@ -104,8 +105,8 @@ def test_only_values_that_may_be_secret_are_masked() -> None:
 
 def test_a_package_that_only_old_commits_need_is_named_once() -> None:
     detail = "E   ModuleNotFoundError: No module named 'flask_allows'"
-    lost, left_out = MissingPackages(), LeftOut(id="a", reason=Reason.TESTS_DO_NOT_RUN, detail=detail)
-    notes = [lost.record_failure(left_out) or "" for _ in range(5)]
+    counts, left_out = Counter[str](), LeftOut(id="a", reason=Reason.TESTS_DO_NOT_RUN, detail=detail)
+    notes = [count_missing_packages(left_out, counts) or "" for _ in range(5)]
     assert ["'flask_allows', which is missing" in note for note in notes] == [False, False, True, False, False]
 
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import threading
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -17,7 +17,7 @@ from halo_forge.data.from_repo.commits.candidates import Candidates, find_candid
 from halo_forge.data.from_repo.commits.describing import Describer, destination_note
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.maker import Draft, ScreenedCommit, TaskMaker, id_of
-from halo_forge.data.from_repo.commits.missing_requirements import MissingPackages
+from halo_forge.data.from_repo.commits.missing_requirements import count_missing_packages
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.rechecking import installed_versions, recheck_tasks
 from halo_forge.data.from_repo.commits.recognition import RecognisedRunners, not_run_note, recognise
@@ -189,7 +189,7 @@ class TaskSetBuilder:
         spec = maker.request.spec
         limit = len(folder.problems) + total if spec.limit is None else spec.limit
         running = deque[Future[ScreenedCommit | LeftOut]]()
-        missing_packages = MissingPackages()
+        missing_packages = Counter[str]()
         pool = ThreadPoolExecutor(spec.worker_count, "screening")
         try:
             while True:
@@ -207,7 +207,7 @@ class TaskSetBuilder:
                 else:
                     listener(Counted("tasks", len(folder.problems), limit))
                 screened = running.popleft().result()
-                if isinstance(screened, LeftOut) and (line := missing_packages.record_failure(screened)) is not None:
+                if isinstance(screened, LeftOut) and (line := count_missing_packages(screened, missing_packages)):
                     listener(Note(line))
                 folder.add(screened if isinstance(screened, LeftOut) else maker.record(screened, folder.flaky_tests))
         finally:

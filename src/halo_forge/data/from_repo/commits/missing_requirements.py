@@ -46,21 +46,17 @@ def lacks_a_package(output: str) -> bool:
     return _NOT_IN_CACHE.search(output) is not None
 
 
-class MissingPackages:
-    """Counts the commits whose tests need a package that is not installed, such as one that the project has dropped."""
+def count_missing_packages(left_out: LeftOut, counts: Counter[str]) -> str | None:
+    """Add to `counts` the packages that a rejected commit's tests lack, such as one that the project has dropped.
 
-    def __init__(self) -> None:
-        self._counts = Counter[str]()
-
-    def record_failure(self, left_out: LeftOut) -> str | None:
-        """Count a rejected commit. Returns a note, once per package, when several commits have lacked it."""
-        names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
-        self._counts.update(names)
-        if not (common := sorted(name for name in names if self._counts[name] == _COMMITS_BEFORE_NOTE)):
-            return None
-        advice = "install it and repeat the command, or leave the older commits out with --since"
-        name = quote(common[0])
-        return f"note: the tests of {_COMMITS_BEFORE_NOTE} commits need {name}, which is missing; {advice}"
+    Returns a note, once per package, when several commits have lacked it.
+    """
+    names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
+    counts.update(names)
+    if not (common := sorted(name for name in names if counts[name] == _COMMITS_BEFORE_NOTE)):
+        return None
+    advice = "install it and repeat the command, or leave the older commits out with --since"
+    return f"note: the tests of {_COMMITS_BEFORE_NOTE} commits need {quote(common[0])}, which is missing; {advice}"
 
 
 def withheld_note(factory: ProjectFactory, files: CommitFiles) -> str:
