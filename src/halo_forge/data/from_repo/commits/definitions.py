@@ -9,7 +9,7 @@ import re
 import textwrap
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from importlib import import_module
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
 from halo_forge.data.from_repo.commits.change import language_of
@@ -61,7 +61,7 @@ class Grammar:
     """How to read one language's tree-sitter grammar. All fields but `package` are regular expressions.
 
     Attributes:
-        package: the grammar's Python module, and the function in it that returns the language.
+        package: ``MODULE:FUNCTION`` of the function that returns the grammar's language.
         definitions: matches the types of the nodes that define a name.
         types: matches the types of the nodes that have members, such as classes.
         wrappers: matches the types of parent nodes whose start belongs to the signature, such as ``export``.
@@ -70,7 +70,7 @@ class Grammar:
         imports: matches the start of a statement that imports or re-exports the names after it.
     """
 
-    package: tuple[str, str]
+    package: str
     definitions: str
     types: str
     private: str
@@ -80,7 +80,7 @@ class Grammar:
 
 
 _JAVASCRIPT = Grammar(
-    ("tree_sitter_javascript", "language"),
+    "tree_sitter_javascript:language",
     definitions=r"(?:generator_)?function_(?:declaration|signature)|variable_declarator|type_alias_declaration"
     r"|(?:abstract_)?method_(?:definition|signature)|(?:public_)?field_definition|property_(?:signature|identifier)"
     r"|enum_assignment|assignment_expression",
@@ -91,7 +91,7 @@ _JAVASCRIPT = Grammar(
     imports=r"export\s+(?:type\s+)?(?=[{*])|module\.exports\s*=\s*(?=\{[\w\s,]*\})",
 )
 _JAVA = Grammar(
-    ("tree_sitter_java", "language"),
+    "tree_sitter_java:language",
     definitions=r"(?:method|constructor|field|constant|const|property|enum_member|annotation_type_element)_declaration"
     r"|enum_(?:constant|case)|function_definition",
     types=r"(?:class|interface|enum|record|struct|trait|namespace|annotation_type)_declaration",
@@ -99,7 +99,7 @@ _JAVA = Grammar(
 )
 # This grammar is used for C too, because C and C++ headers have the same extension.
 _CPP = Grammar(
-    ("tree_sitter_cpp", "language"),
+    "tree_sitter_cpp:language",
     definitions=r"(?:function|type)_definition|(?:field_|alias_)?declaration|enumerator|preproc_(?:function_)?def",
     types=r"(?:class|struct|union|enum)_specifier|namespace_definition",
     wrappers=r"template_declaration",
@@ -107,7 +107,7 @@ _CPP = Grammar(
 )
 GRAMMARS: Mapping[Language | None, Grammar] = {
     Language.PYTHON: Grammar(
-        ("tree_sitter_python", "language"),
+        "tree_sitter_python:language",
         definitions=r"function_definition|assignment",
         types=r"class_definition",
         private=r"_(?!_\w+__ )",  # _a, but not __init__
@@ -115,14 +115,14 @@ GRAMMARS: Mapping[Language | None, Grammar] = {
         imports=r"from\s+\S+\s+import\b",
     ),
     Language.GO: Grammar(
-        ("tree_sitter_go", "language"),
+        "tree_sitter_go:language",
         definitions=r"(?:function|method|field)_declaration|method_elem|(?:const|var)_spec|type_alias",
         types=r"type_spec",
         wrappers=r"(?:type|const|var)_declaration",
         private=r"[^A-Z]",  # not capitalised
     ),
     Language.RUST: Grammar(
-        ("tree_sitter_rust", "language"),
+        "tree_sitter_rust:language",
         definitions=r"(?:function|function_signature|const|static|type)_item|enum_variant|field_declaration"
         r"|associated_type|macro_definition",
         types=r"(?:struct|enum|union|trait|impl|mod)_item",
@@ -131,14 +131,14 @@ GRAMMARS: Mapping[Language | None, Grammar] = {
         imports=r"(?:pub(?:\([^)]*\))?\s+)?use\b",
     ),
     Language.JAVASCRIPT: _JAVASCRIPT,
-    Language.TYPESCRIPT: replace(_JAVASCRIPT, package=("tree_sitter_typescript", "language_typescript")),
+    Language.TYPESCRIPT: replace(_JAVASCRIPT, package="tree_sitter_typescript:language_typescript"),
     Language.C: _CPP,
     Language.CPP: _CPP,
     Language.JAVA: _JAVA,
-    Language.CSHARP: replace(_JAVA, package=("tree_sitter_c_sharp", "language")),
-    Language.PHP: replace(_JAVA, package=("tree_sitter_php", "language_php")),
+    Language.CSHARP: replace(_JAVA, package="tree_sitter_c_sharp:language"),
+    Language.PHP: replace(_JAVA, package="tree_sitter_php:language_php"),
 }
-_TSX = replace(_JAVASCRIPT, package=("tree_sitter_typescript", "language_tsx"))
+_TSX = replace(_JAVASCRIPT, package="tree_sitter_typescript:language_tsx")
 
 
 def definitions(path: str, text: str) -> list[Definition]:
@@ -151,8 +151,7 @@ def definitions(path: str, text: str) -> list[Definition]:
     source = text.encode(errors="replace")
     # The parser does not know macros such as LIBRARY_EXPORT, and takes them for types.
     parsed = _MACRO_BEFORE_A_DEFINITION.sub(lambda macro: b" " * len(macro[0]), source) if grammar is _CPP else source
-    module, function = grammar.package
-    language = tree_sitter.Language(getattr(import_module(module), function)())
+    language = tree_sitter.Language(resolve_name(grammar.package)())
     root = tree_sitter.Parser(language).parse(parsed).root_node
     return list(_DefinitionReader(grammar, source).members(root, (), 0))
 
