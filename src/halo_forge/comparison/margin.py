@@ -95,8 +95,8 @@ def samples_may_settle(
     """Whether any number of samples could make a comparison conclusive, allowing for noise in the observed mean gap.
 
     This imagines endless samples, so that the gaps lose their noise and keep only the spread between problems. Their
-    true mean is unknown, so it tries the observed mean, and one on either side. The arguments are those of
-    `samples_to_settle`.
+    true mean is unknown, so it tries the lowest and the highest likely one, and the one nearest to 0, which is best for
+    showing equivalence. The arguments are those of `samples_to_settle`.
     """
     values, counts = _histogram(gaps)
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
@@ -114,7 +114,8 @@ def samples_may_settle(
             low, high = with_sign(mean + shift, low, high)
         return settles(low, high)
 
-    return any(is_settled(standard_errors * error) for standard_errors in (-_MAX_SHIFT, 0, _MAX_SHIFT))
+    reach = _MAX_SHIFT * error
+    return any(map(is_settled, (-reach, float(np.clip(-mean, -reach, reach)), reach)))
 
 
 def _histogram(gaps: Sequence[float]) -> tuple[_Array, _Array]:

@@ -196,3 +196,8 @@ def test_at_most_5_percent_are_decided_wrongly(
 
     assert wrong.total() <= allowed(runs * len(wrong))
     assert max(wrong.values()) <= allowed(runs), wrong
+
+
+def test_more_samples_may_show_equivalence_by_moving_the_difference_to_0() -> None:
+    found = gated([(4, 3)] * 29 + [(4, 1)] * 21, [(4, 2)] * 50, "equivalent", 10)
+    assert (found.outcome, found.samples_needed, found.samples_may_decide) == (UNDECIDED, None, True)

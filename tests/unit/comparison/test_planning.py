@@ -102,7 +102,7 @@ def test_more_samples_may_remove_the_noise_and_move_the_mean_by_2_5_errors(rerun
 
     assert not margin.samples_may_settle(GAPS, 8, rerun_se, record, 0.01)
     true_gaps = shrunk(GAPS, 1 - error**2 * 40 / pstdev(GAPS) ** 2)
-    for interval, errors in zip(intervals, (-2.5, 0, 2.5), strict=True):
+    for interval, errors in zip(intervals, (-2.5, max(-2.5, -fmean(GAPS) / error), 2.5), strict=True):
         moved = [gap + errors * error for gap in true_gaps]
         low, high = margin_interval(moved, 0.01)
         is_significant = fmean(moved) > stats.norm.ppf(0.995) * pstdev(moved) / math.sqrt(40)
