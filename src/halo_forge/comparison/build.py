@@ -112,13 +112,16 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
         return rule.is_settled(min(low, overall), max(high, overall))
 
     candidate = replace(candidate, more_problems=margin.more_problems(gaps, len(ids), settles, alpha))
-    if pair.rerun_se is None:
-        return replace(candidate, samples_may_decide=not (is_greedy(a) and is_greedy(b)))
+    if is_greedy(a) and is_greedy(b) and not pair.rerun_se:
+        return replace(candidate, samples_may_decide=False)
     samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
+    if pair.rerun_se is not None:
+        candidate = replace(
+            candidate, samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha)
+        )
+    error = 1.0 if pair.rerun_se is None else pair.rerun_se  # if it is unknown, new samples may give any difference
     return replace(
-        candidate,
-        samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha),
-        samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
+        candidate, samples_may_decide=margin.samples_may_settle(gaps, samples, error, rule.is_settled, alpha)
     )
 
 

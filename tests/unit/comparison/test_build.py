@@ -292,9 +292,13 @@ def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() ->
 
 
 @pytest.mark.parametrize(("temperatures", "may_decide"), [((0.0, 0.0), False), ((0.0, 0.7), True)])
-def test_more_samples_cannot_decide_between_greedy_results(temperatures: tuple[float, float], may_decide: bool) -> None:
+@pytest.mark.parametrize("n", [1, 2])
+def test_more_samples_cannot_decide_between_greedy_results(
+    temperatures: tuple[float, float], may_decide: bool, n: int
+) -> None:
     a, b = (RUN | {"sampling": {"temperature": temperature}} for temperature in temperatures)
-    gate = side_by_side([solving("a", range(20), run=a), solving("b", range(5, 25), run=b)], rule=NO_WORSE).gate
+    counts = [(n, n)] * 20 + [(n, 0)] * 20
+    gate = side_by_side([result("a", counts, a), result("b", counts[-3:] + counts[:-3], b)], rule=NO_WORSE).gate
     assert gate is not None
     assert (gate.outcome, gate.candidates[0].samples_may_decide) == (GateOutcome.UNDECIDED, may_decide)
 

@@ -201,3 +201,8 @@ def test_at_most_5_percent_are_decided_wrongly(
 def test_more_samples_may_show_equivalence_by_moving_the_difference_to_0() -> None:
     found = gated([(4, 3)] * 29 + [(4, 1)] * 21, [(4, 2)] * 50, "equivalent", 10)
     assert (found.outcome, found.samples_needed, found.samples_may_decide) == (UNDECIDED, None, True)
+
+
+@pytest.mark.parametrize(("problems", "may_decide"), [(5, False), (6, True)])
+def test_more_samples_cannot_make_up_for_too_few_problems(problems: int, may_decide: bool) -> None:
+    assert gated(*discordant(3, 0, problems - 3), "better", None).samples_may_decide is may_decide
