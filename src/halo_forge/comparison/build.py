@@ -111,11 +111,12 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
     def settles(low: float, high: float) -> bool:  # with more data too, the interval has to include the difference
         return rule.is_settled(min(low, overall), max(high, overall))
 
-    candidate = replace(candidate, more_problems=margin.more_problems(gaps, len(ids), settles, alpha))
+    candidate = replace(candidate, more_problems=margin.more_problems(gaps, pair, settles, alpha))
     if is_greedy(a) and is_greedy(b) and not pair.rerun_se:
         return replace(candidate, samples_may_decide=False)
     samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
-    if pair.rerun_se is not None:
+    # If the interval is narrow enough already, the paired test is in the way, for which there is no estimate.
+    if pair.rerun_se is not None and not settles(*margin.margin_interval(gaps, alpha)):
         candidate = replace(
             candidate, samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha)
         )

@@ -92,7 +92,7 @@ class Candidate:
 
     Attributes:
         difference, low, high: its pass@k minus the baseline's, and the confidence interval that decides `outcome`.
-        more_problems: if undecided, how many more problems the interval (not the paired test) needs, or ``None``.
+        more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
         samples_needed: if undecided, how many samples per problem in total would probably decide; ``None`` if no number
             would, or if there are too few samples to estimate it.
         samples_may_decide: whether more samples have any real chance to decide, by moving the difference.

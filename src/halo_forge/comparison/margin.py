@@ -18,7 +18,7 @@ from numpy.typing import NDArray
 
 from halo_forge.comparison.power import fewest_differing, smallest_sufficient
 from halo_forge.comparison.statistics import group_means
-from halo_forge.comparison.types import ALPHA
+from halo_forge.comparison.types import ALPHA, Pair
 
 _NEAR_0 = 1e-9  # a bound that only just excludes 0
 _Z_FOR_POWER = 0.84  # standard errors, for a decision in 80% of cases
@@ -63,10 +63,15 @@ def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = A
     return smallest_sufficient(len(gaps) + 1, _MAX_PROBLEMS, is_enough)
 
 
-def more_problems(gaps: Sequence[float], problems: int, settles: Settles, alpha: float) -> int | None:
-    """`problems_to_settle` beyond the present `problems`, whose groups have the mean differences `gaps`."""
-    needed = problems_to_settle(gaps, settles, alpha)
-    return None if needed is None else math.ceil((needed - len(gaps)) * problems / len(gaps))
+def more_problems(gaps: Sequence[float], pair: Pair, settles: Settles, alpha: float) -> int | None:
+    """`problems_to_settle` beyond the present problems of `pair`, whose groups have the mean differences `gaps`."""
+    if (groups := problems_to_settle(gaps, settles, alpha)) is None:
+        return None
+    problems = pair.problems or 0
+    needed = math.ceil(groups * problems / len(gaps))
+    if not pair.distinguishable and not settles(0, 0):  # the interval excludes 0 only if the paired test does
+        needed = max(needed, pair.problems_needed or pair.fewest_differing or 0)
+    return needed - problems
 
 
 def samples_to_settle(

@@ -335,3 +335,20 @@ def test_a_try_without_a_verdict_solves_no_problem() -> None:
     none_passed = {2: {"n": 3, "c": 0}}
     results = [after_two("b", none_passed, none_passed), after_two("a", {2: {"n": 2, "c": 1}}, {})]
     assert side_by_side(results, tries=2).pairs[0].gained == (Change("p0", 1, 3, 0, 3),)
+
+
+def test_a_gate_that_needs_the_sign_asks_for_the_problems_that_the_paired_test_needs() -> None:
+    groups = [f"single {number}" for number in range(20)] + ["large"] * 12
+    a = with_fields(result("a", [(4, 1)] * 20 + [(4, 4)] * 12), group=groups)
+    comparison = side_by_side([a, result("b", [(4, 4)] * 20 + [(4, 0)] * 12)], rule=Rule(Requirement.BETTER))
+    assert comparison.gate is not None
+    (candidate,), needed = comparison.gate.candidates, comparison.pairs[0].problems_needed
+    assert needed is not None
+    assert (candidate.more_problems, candidate.samples_needed) == (needed - 32, None)
+
+
+def test_a_gate_asks_for_the_problems_that_holms_correction_needs() -> None:
+    results = [solving(name, range(5 * (name == "b")), 5) for name in "abcd"]
+    comparison = side_by_side(results, rule=Rule(Requirement.BETTER))
+    assert comparison.gate is not None
+    assert (comparison.pairs[0].fewest_differing, comparison.gate.candidates[0].more_problems) == (8, 3)

@@ -119,11 +119,11 @@ def decide(
     def settles(low: float, high: float) -> bool:  # with more problems too, the interval includes the difference
         return question.is_settled(min(low, evidence[-1].difference), max(high, evidence[-1].difference))
 
+    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
         gaps = group_means(score_gaps(candidate, baseline, 1), groups)
-        more_problems = margin.more_problems(gaps, len(problem_ids), settles, planned[-1].alpha)
-    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
+        more_problems = margin.more_problems(gaps, comparison.pairs[0], settles, planned[-1].alpha)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
     if design.page is not None:
