@@ -64,16 +64,17 @@ def token_limits(results: Sequence[Result]) -> list[str]:
 
 def remarks(results: Sequence[Result]) -> list[str]:
     """Differences that are allowed, and settings that are unknown, one line each."""
+    own = _written_by_us(results)
     estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
         *_same_weights_notes(results),
-        *_protocol_warning(_written_by_us(results)),
-        *_prompt_revision_warning(results),
+        *_protocol_warning(own),
+        *_prompt_revision_warning(own),
         *_prompt_style_notes(results),
-        *_stop_after_code_warning(results),
+        *_stop_after_code_warning(own),
         *_tries_notes(results),
-        *_agent_warning(results),
+        *_agent_warning(own),
         *(line for result in results for line in _unchecked_notes(result, _must_match(results))),
         *_differing_settings(results, _may_differ(results)),
         *_sandbox_note(results),
@@ -227,11 +228,10 @@ def _agent_warning(results: Sequence[Result]) -> Iterator[str]:
 def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     if len(results) < 2 or isinstance(results[0], AfterTries):
         return
-    tries = {result.path: result.max_tries for result in results}
-    yield from _if_different("tries", tries)
+    yield from _if_different("tries", {result.path: result.max_tries for result in _written_by_us(results)})
     yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
     can_compare = all(result.unfinished is None and result.feedback is results[0].feedback for result in results)
-    count = min(tries.values())
+    count = min(result.max_tries for result in results)
     has_rates = count > 1 and all(counts_after(result.problems or {}, count) for result in results)
     if can_compare and has_rates and common_problems(results):
         advice = f"compare these results with --tries {count}"  # a table's other benchmarks may have fewer tries

@@ -230,3 +230,8 @@ def test_no_protocol_and_no_hidden_tests_are_assumed_of_a_file_that_records_neit
     lines = result("b", [(2, 2), (2, 2)], {"model": {"name": "b"}})  # as read from b_results.jsonl
     assert obstacles([own, lines]) == []
     assert not any("protocol" in line for line in remarks([own, lines]))
+
+
+def test_no_tries_and_no_way_of_prompting_are_assumed_of_another_tools_file() -> None:
+    own = measured("a", {"tries": 2} | sampling(prompt_revision=3, stop_after_code=True, agent={}), agent={})
+    assert remarks([own, result("b", [(2, 2), (2, 2)])]) == []
