@@ -268,7 +268,7 @@ def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) 
     if result.problems is None:
         yield f"{file} holds totals only, no counts for each problem: it cannot be tested against other results"
     unknown = dict.fromkeys(
-        "limits" if path[0] == "limits" else label
+        "limits" if path[0] == "limits" and not result.setting("limits") else label
         for path, label in must_match.items()
         if _setting(result, path) is _UNKNOWN
     )

@@ -235,3 +235,8 @@ def test_no_protocol_and_no_hidden_tests_are_assumed_of_a_file_that_records_neit
 def test_no_tries_and_no_way_of_prompting_are_assumed_of_another_tools_file() -> None:
     own = measured("a", {"tries": 2} | sampling(prompt_revision=3, stop_after_code=True, agent={}), agent={})
     assert remarks([own, result("b", [(2, 2), (2, 2)])]) == []
+
+
+def test_a_file_that_records_some_limits_is_said_to_lack_only_the_others() -> None:
+    (note,) = remarks([measured("a"), measured("b", {"limits": {"cpu_s": 5}})])
+    assert note == "b.json does not record these settings, so they were not checked: memory limit (MB)"
