@@ -7,7 +7,7 @@ temperature and prompt, may differ. A note reports such differences, and the set
 from __future__ import annotations
 
 import json
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
@@ -329,9 +329,9 @@ def _as_json(value: Any) -> str:
     return quote_path(json.dumps(value, sort_keys=True, ensure_ascii=False))
 
 
-def _if_different(label: str, values: Mapping[str, Hashable], advice: str = "") -> Iterator[str]:
+def _if_different(label: str, values: Mapping[str, Any], advice: str = "") -> Iterator[str]:
     """Yield a line that says which file has which value, unless all have the same."""
-    if len(set(values.values())) > 1:
+    if len(set(map(_as_json, values.values()))) > 1:
         yield _values_by_file(label, values) + advice
 
 

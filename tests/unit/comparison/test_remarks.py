@@ -61,6 +61,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             [REVISIONS],
         ),
         (model(prompt_style="chat"), model(prompt_style="raw"), ["prompts: chat in a.json, raw in b.json"]),
+        (model(prompt_style="chat"), model(prompt_style=["raw"]), ['prompts: chat in a.json, ["raw"] in b.json']),
         (model(prompt_style="chat"), {}, []),
         (sampling(prompt_revision=2, agent={"max_steps": 5}), sampling(prompt_revision=3, agent={"max_steps": 5}), []),
         (model(thinking=True), model(thinking=False), [THINKING]),
