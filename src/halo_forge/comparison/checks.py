@@ -123,8 +123,10 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
         has_smaller_set = lacking.setting("problems", "count") in range(len(all_ids))
-        hint = ", which is a shard; benchmark merge joins the shards of a run" if lacking.setting("shard") else ""
-        if unjudged and not has_smaller_set:
+        hint = ""
+        if has_smaller_set and lacking.setting("shard"):
+            hint = ", which is a shard; benchmark merge joins the shards of a run"
+        elif unjudged and not has_smaller_set:
             subject = pluralise(unjudged, "sample is", "samples are")
             hint = f", where {subject} missing or not judged; run its command again"
         yield (

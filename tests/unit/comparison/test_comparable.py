@@ -184,6 +184,12 @@ def test_a_shard_that_lacks_problems_is_to_be_merged() -> None:
     assert found.endswith("(p2 is not in b.json, which is a shard; benchmark merge joins the shards of a run)")
 
 
+def test_merging_is_not_advised_for_two_results_of_the_same_shard() -> None:
+    run = RUN | {"problems": {"count": 3}, "shard": {"number": 1, "count": 2}}
+    (found,) = obstacles([result("a", PAIRS, run), result("b", PAIRS[:2], run)])
+    assert found.endswith("(p2 is not in b.json)")
+
+
 def test_problems_without_a_hash_go_by_name() -> None:
     bare = {name: count.model_copy(update={"hash": None}) for name, count in counts(PAIRS).items()}
     assert obstacles([result("a", PAIRS), changed(result("b", PAIRS), problems=bare)]) == []
