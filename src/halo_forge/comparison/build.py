@@ -146,7 +146,7 @@ def _row(
             pass_rate=_pass_rate(result),
             pass_at_k={k: replace(unknown, value=result.pass_at_k.get(k)) for k in ks},
             rerun_se=dict.fromkeys(ks),
-            metrics={metric.name: unknown for metric in metrics},
+            metrics={metric.name: replace(unknown, value=result.metrics.get(metric.name)) for metric in metrics},
             compile_rate=result.rates["compile_rate"],
             caveats=caveats,
         )
@@ -200,12 +200,14 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     tries = 1 if isinstance(row.result, AfterTries) else tries
     counts = counts_after(first_try(row.result).problems or {}, tries)
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
+    if row.result.problems is None:  # the file has only totals
+        rate = replace(rate, value=row.result.pass_after_tries.get(tries))
     return replace(row, metrics={measure_name(1, tries): replace(rate, samples=row.samples or 0), **row.metrics})
 
 
 def _pass_rate(result: Result) -> Estimate:
     if result.total is None or result.passed is None or result.passed > result.total:
-        return Estimate(None, None, None, 0, 0)
+        return Estimate(result.pass_rate if result.problems is None else None, None, None, 0, 0)
     first_samples = [(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed)  # as (judged, passed)
     rate = mean_pass_at_k(first_samples, k=1)
     # The interval of groups can't be calculated: the file does not say which problems' first samples passed.

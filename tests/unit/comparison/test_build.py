@@ -82,6 +82,12 @@ def test_a_row_of_totals_has_the_stated_values_and_no_intervals(total: int | Non
     assert gate.candidates == (Candidate("t", GateOutcome.UNDECIDED, why_not=why_not),)
 
 
+def test_a_row_of_totals_has_the_other_rates_that_its_file_states() -> None:
+    stated = {"pass_rate": 0.4, "metrics": {"pass^2": 0.25}, "pass_after_tries": {2: 0.75}, "run": {"tries": 2}}
+    (row,) = build_comparison([changed(result("t", COUNTS), problems=None, **stated)], "t", (1,), [ALL_OF_TWO]).rows
+    assert [rate.value for rate in (row.pass_rate, *row.metrics.values())] == [0.4, 0.75, 0.25]
+
+
 def test_rates_that_are_stated_for_all_problems_are_not_shown_for_a_part_of_them() -> None:
     a, b = (changed(one, passed=3, compile_rate=0.5) for one in (result("a", COUNTS), result("b", COUNTS[:3])))
     part, whole = build_comparison([a, b], "a", (1,)).rows
