@@ -56,7 +56,7 @@ class Rule:
         if isinstance(margin, bool) or not isinstance(margin, Real | None):
             raise UserError(f"--margin {margin!r} is no number; give percentage points, such as 3")
         if margin is not None and not 0 <= margin < 100:
-            raise UserError(f"--margin {margin:g} is out of range; give percentage points from 0 to below 100")
+            raise UserError(f"--margin {float(margin):g} is out of range; give percentage points from 0 to below 100")
         if (require == Requirement.NO_WORSE and margin is None) or (require == Requirement.EQUIVALENT and not margin):
             raise UserError(
                 f"--require {require} needs a margin, because no test can show that a difference is exactly 0; "

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from fractions import Fraction
 from itertools import product
 
 import numpy as np
@@ -114,6 +115,7 @@ def test_every_model_has_to_pass() -> None:
         ("no-worse", None, "needs a margin"),
         ("equivalent", 0, "needs a margin"),
         ("better", -1, "out of range"),
+        ("better", Fraction(200), "--margin 200 is out of range"),
         ("better", float("nan"), "out of range"),
     ],
 )
