@@ -71,7 +71,7 @@ def _sentences(decision: Decision) -> list[str]:
 
 
 def _what_would_settle(decision: Decision, *, has_samples_left: bool) -> str:
-    why = "More samples of these problems would hardly settle it" if has_samples_left else "All samples are used"
+    why = "The samples so far suggest that more would not settle it" if has_samples_left else "All samples are used"
     if decision.more_problems is not None:
         more = pluralise(rounded_up(decision.more_problems), "more problem")
         return f"{why}; it needs about {more}."
