@@ -164,13 +164,11 @@ def _final_settle_chance(gaps: Sequence[float], removed_variance: float, last: L
 
     Further samples shrink the per-problem differences (`gaps`) towards their mean, and add normal noise to that mean.
     """
-    mean, variance = float(np.mean(gaps)), float(np.var(gaps))
-    remaining_share = max(0.0, 1 - removed_variance / variance) if variance else 0.0
-    shrunk_gaps = mean + (np.asarray(gaps) - mean) * math.sqrt(remaining_share)
-    half_width = NormalDist().inv_cdf(1 - last.alpha / 2) * float(shrunk_gaps.std()) / math.sqrt(len(gaps))
+    mean, shrunk_gaps = fmean(gaps), margin.shrink(gaps, removed_variance)
+    half_width = margin.normal_half_width(shrunk_gaps, last.alpha)
     low, high = mean - half_width, mean + half_width
     if question.margin_points:
-        low, high = margin.margin_interval(shrunk_gaps.tolist(), last.alpha)
+        low, high = margin.margin_interval(shrunk_gaps, last.alpha)
     settled_count = 0
     for quantile in _QUANTILES:
         shift = quantile * math.sqrt(removed_variance / len(gaps))

@@ -83,15 +83,12 @@ def samples_to_settle(
         samples: the current number of samples per problem.
         rerun_se: the standard error of the mean gap for new samples. Only this part of the spread shrinks.
     """
-    values, counts = _histogram(gaps)
-    mean, variance = float(np.mean(gaps)), float(np.var(gaps))
-    noise_share = min(1.0, rerun_se**2 * len(gaps) / variance) if variance else 0.0
+    noise = min(rerun_se**2 * len(gaps), float(np.var(gaps)))
 
     def is_enough(total_samples: int) -> bool:
-        shrunk_values = mean + (values - mean) * math.sqrt(1 - noise_share + noise_share * samples / total_samples)
-        return _probably_settles(shrunk_values, counts, settles, alpha)
+        return _probably_settles(*_histogram(shrink(gaps, noise * (1 - samples / total_samples))), settles, alpha)
 
-    return smallest_sufficient(samples + 1, _MAX_SAMPLES, is_enough) if noise_share else None
+    return smallest_sufficient(samples + 1, _MAX_SAMPLES, is_enough) if noise else None
 
 
 def samples_may_settle(
@@ -103,17 +100,14 @@ def samples_may_settle(
     true mean is unknown, so it tries the lowest and the highest likely one, and the one nearest to 0, which is best for
     showing equivalence. The arguments are those of `samples_to_settle`.
     """
-    values, counts = _histogram(gaps)
-    mean, variance = float(np.mean(gaps)), float(np.var(gaps))
     # A few samples that all pass or all fail show no noise. Laplace's rule says how often the next one differs.
     flip_chance = 1 / (samples + 2)
     error = max(rerun_se, math.sqrt(2 * flip_chance * (1 - flip_chance) / samples / len(gaps)))
-    signal_share = max(0.0, 1 - error**2 * len(gaps) / variance) if variance else 0.0
-    without_noise = mean + (values - mean) * math.sqrt(signal_share)
-    half_width = NormalDist().inv_cdf(1 - alpha / 2) * math.sqrt(signal_share * variance / len(gaps))
+    mean, without_noise = fmean(gaps), shrink(gaps, error**2 * len(gaps))
+    half_width = normal_half_width(without_noise, alpha)
 
     def is_settled(shift: float) -> bool:
-        low, high = _interval(np.clip(without_noise + shift, -1, 1), counts, alpha)
+        low, high = margin_interval(np.clip(np.add(without_noise, shift), -1, 1).tolist(), alpha)
         # A gate takes the sign of the difference from the paired test, which needs fewer problems than these bounds.
         if len(gaps) >= fewest_differing(alpha) and abs(mean + shift) > half_width:
             low, high = with_sign(mean + shift, low, high)
@@ -121,6 +115,18 @@ def samples_may_settle(
 
     reach = _MAX_SHIFT * error
     return any(map(is_settled, (-reach, float(np.clip(-mean, -reach, reach)), reach)))
+
+
+def shrink(gaps: Sequence[float], removed_variance: float) -> list[float]:
+    """The gaps, moved towards their mean so that they lose this much variance, as they do with more samples."""
+    mean, variance = fmean(gaps), float(np.var(gaps))
+    scale = math.sqrt(max(0.0, 1 - removed_variance / variance)) if variance else 0.0
+    return [mean + (gap - mean) * scale for gap in gaps]
+
+
+def normal_half_width(gaps: Sequence[float], alpha: float) -> float:
+    """How far from 0 the mean of `gaps` has to be for a significant paired test, by the normal approximation."""
+    return NormalDist().inv_cdf(1 - alpha / 2) * float(np.std(gaps)) / math.sqrt(len(gaps))
 
 
 def _histogram(gaps: Sequence[float]) -> tuple[_Array, _Array]:
