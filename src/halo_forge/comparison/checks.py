@@ -64,17 +64,17 @@ def token_limits(results: Sequence[Result]) -> list[str]:
 
 def remarks(results: Sequence[Result]) -> list[str]:
     """Differences that are allowed, and settings that are unknown, one line each."""
-    own = _written_by_us(results)
+    prompted = _prompted_by_us(results)
     estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
         *_same_weights_notes(results),
-        *_protocol_warning(own),
-        *_prompt_revision_warning(own),
+        *_protocol_warning(_written_by_us(results)),
+        *_prompt_revision_warning(prompted),
         *_prompt_style_notes(results),
-        *_stop_after_code_warning(own),
+        *_stop_after_code_warning(prompted),
         *_tries_notes(results),
-        *_agent_warning(own),
+        *_agent_warning(prompted),
         *(line for result in results for line in _unchecked_notes(result, _must_match(results))),
         *_differing_settings(results, _may_differ(results)),
         *_sandbox_note(results),
@@ -90,15 +90,20 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
         *_package_differences(results),
         *_if_different("verdicts", {result.path: describe_judges(result) for result in results}),
-        *_prompt_revision_warning(results),
+        *_prompt_revision_warning(_prompted_by_us(results)),
         *_prompt_style_notes(results),
-        *_stop_after_code_warning(results),
+        *_stop_after_code_warning(_prompted_by_us(results)),
     ]
 
 
 def _written_by_us(results: Sequence[Result]) -> list[Result]:
     """The result files of halo-forge. Only in these does the absence of a setting or a caveat mean anything."""
     return [result for result in results if "halo_forge" in result.run]
+
+
+def _prompted_by_us(results: Sequence[Result]) -> list[Result]:
+    """The results for which halo-forge asked a model, and did not read the samples from a file."""
+    return [result for result in _written_by_us(results) if "sampling" in result.run]
 
 
 def common_problems(results: Sequence[Result]) -> list[str]:
@@ -193,11 +198,10 @@ def _protocol_warning(results: Sequence[Result]) -> Iterator[str]:
 
 def _prompt_revision_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if halo-forge prompted the models in different ways, which can move a score by many points."""
-    prompted_results = [result for result in results if prompt_revision_of(result.run) is not None]
-    revisions = {result.path: prompt_revision_of(result.run) for result in prompted_results}
+    revisions = {result.path: prompt_revision_of(result.run) for result in results}
     # Agents and protocols have prompts of their own. For them, revisions differ only in the default for thinking.
-    has_own_prompts = all(result.setting(*_AGENT) or result.setting("protocol") for result in prompted_results)
-    has_thinking_switch = any(result.setting("model", "thinking") is not None for result in prompted_results)
+    has_own_prompts = all(result.setting(*_AGENT) or result.setting("protocol") for result in results)
+    has_thinking_switch = any(result.setting("model", "thinking") is not None for result in results)
     if has_thinking_switch or not has_own_prompts:
         advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
         yield from _if_different("WARNING: measured with different revisions of the prompts", revisions, advice)
@@ -215,15 +219,13 @@ def _prompt_style_notes(results: Sequence[Result]) -> Iterator[str]:
 
 def _stop_after_code_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if only some runs stopped after the first code block, so that their model could not revise it."""
-    model_runs = [result for result in results if "sampling" in result.run]
-    stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in model_runs}
+    stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in results}
     yield from _if_different("WARNING: measured with and without --stop-after-code", stops)
 
 
 def _agent_warning(results: Sequence[Result]) -> Iterator[str]:
-    model_runs = [result for result in results if "sampling" in result.run]
     # The part of a stored result that `decide` uses has the agent's settings, but no counts of episodes.
-    ways = {r.path: "an agent" if r.agent or r.setting(*_AGENT) else "single answers" for r in model_runs}
+    ways = {r.path: "an agent" if r.agent or r.setting(*_AGENT) else "single answers" for r in results}
     yield from _if_different("WARNING: measured in different ways", ways)
 
 
