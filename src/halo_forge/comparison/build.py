@@ -67,7 +67,7 @@ def build_comparison(
         categories=categories,
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
-        tries=tries if isinstance(results[0], AfterTries) else 1,
+        tries=min(map(_counted_tries, results)),
     )
 
 
@@ -90,8 +90,7 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
     a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
     for result in (a, b):  # the longest answers finish last, so missing samples would bias the outcome
-        tries = result.max_tries if isinstance(result, AfterTries) else 1
-        if any(counts.missing for number, counts in result.all_tries.items() if number <= tries):
+        if any(counts.missing for number, counts in result.all_tries.items() if number <= _counted_tries(result)):
             return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 
@@ -253,8 +252,13 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """`sample_counts` as judged: not scaled up, and without the estimated passes of tries that have no verdict."""
-    tries = result.max_tries if isinstance(result, AfterTries) else 1
+    tries = _counted_tries(result)
     return [(count.n, min(count.n, count.passed_within(tries))) for count in _problems(first_try(result), ids)]
+
+
+def _counted_tries(result: Result) -> int:
+    """The number of tries within which a sample has to pass to count in the result's score."""
+    return result.max_tries if isinstance(result, AfterTries) else 1
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
