@@ -25,6 +25,7 @@ from support.raft_summaries import summary
 
 CUT = Caveat("cut_off", "3 samples were cut off", "allow more", 2, 3)
 GOOD, BAD = discordant(12, 0, 4)
+OWN_RUN = RUN | {"halo_forge": "2.0"}
 
 
 def printed(renderable: object) -> str:
@@ -48,15 +49,16 @@ def test_every_format_of_a_comparison_has_them() -> None:
 
 
 def test_a_warning_on_one_of_several_benchmarks_stays_a_warning() -> None:
-    stopped = RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
-    cells = {(model, benchmark): result(model, GOOD) for model in "ab" for benchmark in "xy"}
+    stopped = OWN_RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
+    cells = {(model, benchmark): result(model, GOOD, OWN_RUN) for model in "ab" for benchmark in "xy"}
     board = leaderboard(cells | {("b", "y"): result("b", GOOD, stopped)})
     assert "\nWARNING: y: measured with and without --stop-after-code" in to_markdown(board)
 
 
 def test_warnings_that_csv_has_no_place_for_go_to_standard_error(capsys: pytest.CaptureFixture[str]) -> None:
-    stopped = RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
-    print_comparison(compare([result("a", GOOD), result("b", GOOD, stopped)]), "csv")
+    stopped = OWN_RUN | {"sampling": RUN["sampling"] | {"stop_after_code": True}}
+    results = [result("a", GOOD, OWN_RUN), result("b", GOOD, stopped)]
+    print_comparison(compare([changed(one, judge_revisions=[1]) for one in results]), "csv")
     assert capsys.readouterr().err.startswith("WARNING: measured with and without --stop-after-code")
 
 
