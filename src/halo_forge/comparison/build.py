@@ -67,7 +67,7 @@ def build_comparison(
         categories=categories,
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
-        tries=tries if isinstance(results[0], AfterTries) else 1,
+        tries=min(map(_counted_tries, results)),
     )
 
 
@@ -90,8 +90,7 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
     a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
     for result in (a, b):  # the longest answers finish last, so missing samples would bias the outcome
-        tries = result.max_tries if isinstance(result, AfterTries) else 1
-        if any(counts.missing for number, counts in result.all_tries.items() if number <= tries):
+        if any(counts.missing for number, counts in result.all_tries.items() if number <= _counted_tries(result)):
             return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 
@@ -111,14 +110,18 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
     def settles(low: float, high: float) -> bool:  # with more data too, the interval has to include the difference
         return rule.is_settled(min(low, overall), max(high, overall))
 
-    candidate = replace(candidate, more_problems=margin.more_problems(gaps, len(ids), settles, alpha))
-    if pair.rerun_se is None:
-        return replace(candidate, samples_may_decide=not (is_greedy(a) and is_greedy(b)))
+    candidate = replace(candidate, more_problems=margin.more_problems(gaps, pair, settles, alpha))
+    if is_greedy(a) and is_greedy(b) and not pair.rerun_se:
+        return replace(candidate, samples_may_decide=False)
     samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
+    # If the interval is narrow enough already, the paired test is in the way, for which there is no estimate.
+    if pair.rerun_se is not None and not settles(*margin.margin_interval(gaps, alpha)):
+        candidate = replace(
+            candidate, samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha)
+        )
+    error = 1.0 if pair.rerun_se is None else pair.rerun_se  # if it is unknown, new samples may give any difference
     return replace(
-        candidate,
-        samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha),
-        samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
+        candidate, samples_may_decide=margin.samples_may_settle(gaps, samples, error, rule.is_settled, alpha)
     )
 
 
@@ -142,7 +145,7 @@ def _row(
             pass_rate=_pass_rate(result),
             pass_at_k={k: replace(unknown, value=result.pass_at_k.get(k)) for k in ks},
             rerun_se=dict.fromkeys(ks),
-            metrics={metric.name: unknown for metric in metrics},
+            metrics={metric.name: replace(unknown, value=result.metrics.get(metric.name)) for metric in metrics},
             compile_rate=result.rates["compile_rate"],
             caveats=caveats,
         )
@@ -196,12 +199,14 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     tries = 1 if isinstance(row.result, AfterTries) else tries
     counts = counts_after(first_try(row.result).problems or {}, tries)
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
+    if row.result.problems is None:  # the file has only totals
+        rate = replace(rate, value=row.result.pass_after_tries.get(tries))
     return replace(row, metrics={measure_name(1, tries): replace(rate, samples=row.samples or 0), **row.metrics})
 
 
 def _pass_rate(result: Result) -> Estimate:
     if result.total is None or result.passed is None or result.passed > result.total:
-        return Estimate(None, None, None, 0, 0)
+        return Estimate(result.pass_rate if result.problems is None else None, None, None, 0, 0)
     first_samples = [(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed)  # as (judged, passed)
     rate = mean_pass_at_k(first_samples, k=1)
     # The interval of groups can't be calculated: the file does not say which problems' first samples passed.
@@ -247,8 +252,13 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """`sample_counts` as judged: not scaled up, and without the estimated passes of tries that have no verdict."""
-    tries = result.max_tries if isinstance(result, AfterTries) else 1
+    tries = _counted_tries(result)
     return [(count.n, min(count.n, count.passed_within(tries))) for count in _problems(first_try(result), ids)]
+
+
+def _counted_tries(result: Result) -> int:
+    """The number of tries within which a sample has to pass to count in the result's score."""
+    return result.max_tries if isinstance(result, AfterTries) else 1
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:

@@ -56,7 +56,7 @@ class Rule:
         if isinstance(margin, bool) or not isinstance(margin, Real | None):
             raise UserError(f"--margin {margin!r} is no number; give percentage points, such as 3")
         if margin is not None and not 0 <= margin < 100:
-            raise UserError(f"--margin {margin:g} is out of range; give percentage points from 0 to below 100")
+            raise UserError(f"--margin {float(margin):g} is out of range; give percentage points from 0 to below 100")
         if (require == Requirement.NO_WORSE and margin is None) or (require == Requirement.EQUIVALENT and not margin):
             raise UserError(
                 f"--require {require} needs a margin, because no test can show that a difference is exactly 0; "
@@ -92,7 +92,7 @@ class Candidate:
 
     Attributes:
         difference, low, high: its pass@k minus the baseline's, and the confidence interval that decides `outcome`.
-        more_problems: if undecided, how many more problems the interval (not the paired test) needs, or ``None``.
+        more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
         samples_needed: if undecided, how many samples per problem in total would probably decide; ``None`` if no number
             would, or if there are too few samples to estimate it.
         samples_may_decide: whether more samples have any real chance to decide, by moving the difference.

@@ -82,6 +82,12 @@ def test_a_row_of_totals_has_the_stated_values_and_no_intervals(total: int | Non
     assert gate.candidates == (Candidate("t", GateOutcome.UNDECIDED, why_not=why_not),)
 
 
+def test_a_row_of_totals_has_the_other_rates_that_its_file_states() -> None:
+    stated = {"pass_rate": 0.4, "metrics": {"pass^2": 0.25}, "pass_after_tries": {2: 0.75}, "run": {"tries": 2}}
+    (row,) = build_comparison([changed(result("t", COUNTS), problems=None, **stated)], "t", (1,), [ALL_OF_TWO]).rows
+    assert [rate.value for rate in (row.pass_rate, *row.metrics.values())] == [0.4, 0.75, 0.25]
+
+
 def test_rates_that_are_stated_for_all_problems_are_not_shown_for_a_part_of_them() -> None:
     a, b = (changed(one, passed=3, compile_rate=0.5) for one in (result("a", COUNTS), result("b", COUNTS[:3])))
     part, whole = build_comparison([a, b], "a", (1,)).rows
@@ -292,9 +298,13 @@ def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() ->
 
 
 @pytest.mark.parametrize(("temperatures", "may_decide"), [((0.0, 0.0), False), ((0.0, 0.7), True)])
-def test_more_samples_cannot_decide_between_greedy_results(temperatures: tuple[float, float], may_decide: bool) -> None:
+@pytest.mark.parametrize("n", [1, 2])
+def test_more_samples_cannot_decide_between_greedy_results(
+    temperatures: tuple[float, float], may_decide: bool, n: int
+) -> None:
     a, b = (RUN | {"sampling": {"temperature": temperature}} for temperature in temperatures)
-    gate = side_by_side([solving("a", range(20), run=a), solving("b", range(5, 25), run=b)], rule=NO_WORSE).gate
+    counts = [(n, n)] * 20 + [(n, 0)] * 20
+    gate = side_by_side([result("a", counts, a), result("b", counts[-3:] + counts[:-3], b)], rule=NO_WORSE).gate
     assert gate is not None
     assert (gate.outcome, gate.candidates[0].samples_may_decide) == (GateOutcome.UNDECIDED, may_decide)
 
@@ -331,3 +341,20 @@ def test_a_try_without_a_verdict_solves_no_problem() -> None:
     none_passed = {2: {"n": 3, "c": 0}}
     results = [after_two("b", none_passed, none_passed), after_two("a", {2: {"n": 2, "c": 1}}, {})]
     assert side_by_side(results, tries=2).pairs[0].gained == (Change("p0", 1, 3, 0, 3),)
+
+
+def test_a_gate_that_needs_the_sign_asks_for_the_problems_that_the_paired_test_needs() -> None:
+    groups = [f"single {number}" for number in range(20)] + ["large"] * 12
+    a = with_fields(result("a", [(4, 1)] * 20 + [(4, 4)] * 12), group=groups)
+    comparison = side_by_side([a, result("b", [(4, 4)] * 20 + [(4, 0)] * 12)], rule=Rule(Requirement.BETTER))
+    assert comparison.gate is not None
+    (candidate,), needed = comparison.gate.candidates, comparison.pairs[0].problems_needed
+    assert needed is not None
+    assert (candidate.more_problems, candidate.samples_needed) == (needed - 32, None)
+
+
+def test_a_gate_asks_for_the_problems_that_holms_correction_needs() -> None:
+    results = [solving(name, range(5 * (name == "b")), 5) for name in "abcd"]
+    comparison = side_by_side(results, rule=Rule(Requirement.BETTER))
+    assert comparison.gate is not None
+    assert (comparison.pairs[0].fewest_differing, comparison.gate.candidates[0].more_problems) == (8, 3)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from fractions import Fraction
 from itertools import product
 
 import numpy as np
@@ -114,6 +115,7 @@ def test_every_model_has_to_pass() -> None:
         ("no-worse", None, "needs a margin"),
         ("equivalent", 0, "needs a margin"),
         ("better", -1, "out of range"),
+        ("better", Fraction(200), "--margin 200 is out of range"),
         ("better", float("nan"), "out of range"),
     ],
 )
@@ -196,3 +198,13 @@ def test_at_most_5_percent_are_decided_wrongly(
 
     assert wrong.total() <= allowed(runs * len(wrong))
     assert max(wrong.values()) <= allowed(runs), wrong
+
+
+def test_more_samples_may_show_equivalence_by_moving_the_difference_to_0() -> None:
+    found = gated([(4, 3)] * 29 + [(4, 1)] * 21, [(4, 2)] * 50, "equivalent", 10)
+    assert (found.outcome, found.samples_needed, found.samples_may_decide) == (UNDECIDED, None, True)
+
+
+@pytest.mark.parametrize(("problems", "may_decide"), [(5, False), (6, True)])
+def test_more_samples_cannot_make_up_for_too_few_problems(problems: int, may_decide: bool) -> None:
+    assert gated(*discordant(3, 0, problems - 3), "better", None).samples_may_decide is may_decide

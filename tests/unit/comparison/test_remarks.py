@@ -61,6 +61,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             [REVISIONS],
         ),
         (model(prompt_style="chat"), model(prompt_style="raw"), ["prompts: chat in a.json, raw in b.json"]),
+        (model(prompt_style="chat"), model(prompt_style=["raw"]), ['prompts: chat in a.json, ["raw"] in b.json']),
         (model(prompt_style="chat"), {}, []),
         (sampling(prompt_revision=2, agent={"max_steps": 5}), sampling(prompt_revision=3, agent={"max_steps": 5}), []),
         (model(thinking=True), model(thinking=False), [THINKING]),
@@ -230,3 +231,13 @@ def test_no_protocol_and_no_hidden_tests_are_assumed_of_a_file_that_records_neit
     lines = result("b", [(2, 2), (2, 2)], {"model": {"name": "b"}})  # as read from b_results.jsonl
     assert obstacles([own, lines]) == []
     assert not any("protocol" in line for line in remarks([own, lines]))
+
+
+def test_no_tries_and_no_way_of_prompting_are_assumed_of_another_tools_file() -> None:
+    own = measured("a", {"tries": 2} | sampling(prompt_revision=3, stop_after_code=True, agent={}), agent={})
+    assert remarks([own, result("b", [(2, 2), (2, 2)])]) == []
+
+
+def test_a_file_that_records_some_limits_is_said_to_lack_only_the_others() -> None:
+    (note,) = remarks([measured("a"), measured("b", {"limits": {"cpu_s": 5}})])
+    assert note == "b.json does not record these settings, so they were not checked: memory limit (MB)"
