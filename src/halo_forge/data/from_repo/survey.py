@@ -118,11 +118,8 @@ def _run_with_progress(checkout: Checkout, command: Command, listener: Listener)
     reader, writer = os.pipe()
 
     def run() -> Execution:
-        try:
-            with open(os.devnull, "rb") as devnull:
-                return checkout.context.run(replace(command, streams=(devnull.fileno(), writer)))
-        finally:
-            os.close(writer)
+        with open(writer, "wb") as pipe, open(os.devnull, "rb") as devnull:
+            return checkout.context.run(replace(command, streams=(devnull.fileno(), pipe.fileno())))
 
     lines = []
     total = 0
