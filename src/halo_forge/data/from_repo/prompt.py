@@ -51,26 +51,24 @@ def function_prompt(function: Function, by_name: Mapping[str, Module], python: s
 
 
 class _AbridgedFile:
-    """A file that is shortened step by step. Its lines keep their numbers, and a removed line is ``None``."""
+    """A file that is shortened step by step. Its lines keep their numbers, and ``None`` is an omission mark."""
 
     def __init__(self, lines: list[str]) -> None:
-        self._lines: list[str | None] = list(lines)
-        self._omission_starts: set[int] = set()
+        self._lines: dict[int, str | None] = dict(enumerate(lines, 1))
         self.characters = _count_characters(lines)
 
     def replace(self, first: int, last: int, text: str | None) -> None:
         """Replace lines `first` to `last`, counted from 1, with `text`, or with an omission mark if it is ``None``."""
-        self.characters += _count_characters([text]) - _count_characters(self._lines[first - 1 : last])
-        self._lines[first - 1 : last] = [text] + [None] * (last - first)
-        if text is None:
-            self._omission_starts.add(first)
+        removed = [self._lines.pop(number, None) for number in range(first, last + 1)]
+        self._lines[first] = text
+        self.characters += _count_characters([text]) - _count_characters(removed)
 
     def __str__(self) -> str:
         shown: list[str] = []
-        for number, line in enumerate(self._lines, 1):
+        for _, line in sorted(self._lines.items()):
             follows_mark = shown[-1:] == [_OMISSION_MARK]  # blank lines and further omissions merge with the mark
             if line is None:
-                if number in self._omission_starts and not follows_mark:
+                if not follows_mark:
                     shown.append(_OMISSION_MARK)
             elif line.strip() or not follows_mark:
                 shown.append(line.rstrip())
