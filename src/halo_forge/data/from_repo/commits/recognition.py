@@ -82,7 +82,7 @@ def _installed_runner(request: SetRequest, tree: Tree, runner: Runner) -> Runner
         runner = python_runner(tree, interpreter.packages or {})
         if runner.name == PYTEST.name:
             require_pytest(interpreter)
-    needs_packages = runner.manifest == "package.json" and runner.name != NODE_TEST
+    needs_packages = runner.language is Language.JAVASCRIPT and runner.name != NODE_TEST
     if needs_packages and not any(ECOSYSTEMS["node"].locate(request.root, tree)):
         raise UserError(f"{request.typed} has no node_modules; install its packages, for example with npm ci")
     return runner

@@ -142,7 +142,7 @@ class Suites:
             return [builds.cmake_build(tree, self._cmake_cache)]
         if self.runner.language is Language.PYTHON and (build := builds.extension_build(tree, roots[0])) is not None:
             return [build, ""]  # fall back to no build, because many extensions are optional
-        return scripts.builds_for(directories, tree) if _is_javascript(self.runner) else [""]
+        return scripts.builds_for(directories, tree) if self.runner.language is Language.JAVASCRIPT else [""]
 
 
 def count_test_files(runner: Runner, tree: Tree) -> int:
@@ -152,12 +152,8 @@ def count_test_files(runner: Runner, tree: Tree) -> int:
     return sum(directory is not None and runners[directory].name == runner.name for directory in directories)
 
 
-def _is_javascript(runner: Runner) -> bool:
-    return runner.manifest == "package.json"
-
-
 def _runners_in(tree: Tree, runner: Runner) -> dict[str, Runner]:
-    if _is_javascript(runner):
+    if runner.language is Language.JAVASCRIPT:
         runners = {directory: package.runner() for directory, package in scripts.packages_in(tree).items()}
         return {directory: runner for directory, runner in runners.items() if runner is not None}
     if runner.manifest is not None and runner.has_packages:
