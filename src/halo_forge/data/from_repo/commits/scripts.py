@@ -59,11 +59,11 @@ class NpmPackage:
 
     @property
     def scripts(self) -> dict[str, str]:
-        return {name: text for name, text in self._section("scripts").items() if isinstance(text, str)}
+        return {name: text for name, text in as_object(self.manifest.get("scripts")).items() if isinstance(text, str)}
 
     @property
     def dependencies(self) -> list[str]:
-        return [name for key in _DEPENDENCIES for name in self._section(key)]
+        return [name for key in _DEPENDENCIES for name in as_object(self.manifest.get(key))]
 
     def steps(self, script: str, depth: int = 0) -> Iterator[str]:
         """The commands of a script, with those of the scripts that it calls and of its ``pre`` script."""
@@ -109,9 +109,6 @@ class NpmPackage:
         entry_points = json.dumps([self.manifest.get("main"), self.manifest.get("exports")])
         entries = re.findall(r'"([^"*]+\.[cm]?js)"', entry_points)  # "dist/index.js"
         return all(posixpath.normpath(posixpath.join(self.directory, entry)) in tree.files for entry in entries)
-
-    def _section(self, key: str) -> JSONObject:
-        return as_object(self.manifest.get(key))
 
 
 def packages_in(tree: Tree) -> dict[str, NpmPackage]:
