@@ -36,10 +36,10 @@ class SetRequest:
     output: Path
     history: History
     tests: list[str]
-    python: str | None
-    other_python: environments.FoundEnvironment | None = None
-    variables: dict[str, str] = field(default_factory=dict, repr=False)
-    kept: tuple[str, ...] = ()
+    python: str | Path | None
+    other_python: environments.FoundEnvironment | None
+    variables: dict[str, str] = field(repr=False)
+    kept: tuple[str, ...]
 
     @classmethod
     def of(cls, spec: FromRepoSpec) -> SetRequest:
@@ -54,8 +54,7 @@ class SetRequest:
         python = environments.find_in_repository(root, history) if spec.python is None else spec.python
         other_python = environments.find_external(root, history) if python is None else None
         kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
-        python_path = None if python is None else str(python)
-        return cls(spec, root, output, history, tests, python_path, other_python, _variables(spec.env), kept)
+        return cls(spec, root, output, history, tests, python, other_python, _variables(spec.env), kept)
 
     @property
     def typed(self) -> str:
@@ -65,7 +64,7 @@ class SetRequest:
     def required_python(self) -> str:
         """The Python environment. Raises `UserError` if there is none."""
         if self.python is not None:
-            return self.python
+            return str(self.python)
         if self.other_python is not None:
             return str(self.other_python.path)
         raise UserError(
