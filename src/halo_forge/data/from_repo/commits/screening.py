@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Iterable, Sequence, Set
+from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -234,11 +234,10 @@ class CommitScreening:
     def _run_before_change(self, problem: Problem) -> TestRun:
         return self._verifier.run_tests(problem, {})
 
-    def _run_without(self, problem: Problem, deleted: Iterable[str] = (), emptied: Iterable[str] = ()) -> TestRun:
-        deleted_paths = frozenset(deleted)
-        files = dict.fromkeys((*deleted_paths, *emptied), "")
+    def _run_without(self, problem: Problem, deleted: Sequence[str] = (), emptied: Sequence[str] = ()) -> TestRun:
+        files = dict.fromkeys((*deleted, *emptied), "")
         # Use the non-incremental verifier, because leftovers of an earlier build could make the tests pass.
-        return self._runner.factory.verifier.run_tests(problem, files, Patched(files, deleted_paths))
+        return self._runner.factory.verifier.run_tests(problem, files, Patched(files, frozenset(deleted)))
 
     def _reported_by_all(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The passing tests that every one of `runs` reports; empty if there is no run, or if one was killed."""
