@@ -35,6 +35,12 @@ DJANGO = {"manage.py": "import django", "shop/tests.py": CASE}
             "",
             'python manage.py test --noinput --settings="${DJANGO_SETTINGS_MODULE:-shop.settings.test}"',
         ),
+        (
+            {"my site/manage.py": "import django", "test_a.py": CASE},
+            "django",
+            "",
+            "python 'my site/manage.py' test --noinput",
+        ),
         ({"example/manage.py": "import django", "test_a.py": CASE}, "django pytest", "", "python -m pytest"),
         ({"tests/__init__.py": "", "tests/test_a.py": CASE}, "", "", "python -m unittest"),
         ({"tests/test_a.py": CASE}, "", "", "python -m unittest $(find tests -name 'test*.py' | sort)"),

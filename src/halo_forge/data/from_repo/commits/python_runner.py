@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+import shlex
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
@@ -60,7 +61,7 @@ def _django_runner(manage: str, tests: Collection[str]) -> Runner:
     directory = posixpath.dirname(manage)
     if not directory or any(path.startswith(f"{directory}/") for path in tests):
         return replace(DJANGO, directory=directory)
-    return replace(DJANGO, command=DJANGO.command.replace("manage.py", manage))
+    return replace(DJANGO, command=DJANGO.command.replace("manage.py", shlex.quote(manage)))
 
 
 def _django_settings_option(tree: Tree, manage: str) -> str:
