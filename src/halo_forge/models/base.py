@@ -23,6 +23,7 @@ from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
 from halo_forge import _compat
 from halo_forge.answers.protocols.base import HarnessProtocol
+from halo_forge.errors import ModelError, first_line
 from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request, without_none
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
@@ -368,6 +369,18 @@ def gc_paused() -> Iterator[None]:
     finally:
         if was_enabled:
             gc.enable()
+
+
+@contextmanager
+def library_errors(what: str, advice: str = "") -> Iterator[None]:
+    """Turn any error into the `ModelError` ``WHAT: its first line; ADVICE``, as model libraries may raise anything."""
+    try:
+        yield
+    except ModelError:
+        raise
+    except Exception as error:
+        message = f"{what}: {first_line(error)}"
+        raise ModelError(f"{message}; {advice}" if advice else message) from error
 
 
 def is_url(model: str) -> bool:

@@ -22,7 +22,7 @@ from typing import Any
 
 from halo_forge._util.cache import cache_path, cached_directory, file_sha256
 from halo_forge.errors import ModelError, first_line
-from halo_forge.models.base import SamplingSettings, gc_paused
+from halo_forge.models.base import SamplingSettings, gc_paused, library_errors
 from halo_forge.models.gguf import END_TOKEN_KEYS, GGUFHeader, read_header
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
@@ -65,15 +65,9 @@ def _unpack(gguf: Path, header: GGUFHeader, work: Path) -> None:
     with tempfile.TemporaryDirectory() as directory:
         isolated = Path(directory) / "model.gguf"  # transformers would prefer a tokenizer in the file's directory
         isolated.symlink_to(gguf.resolve())
-        try:
+        failure = f"{gguf} cannot be unpacked by transformers {transformers.__version__}"
+        with library_errors(failure, "give the directory that it was made from"):
             model, tokenizer = _load_model_and_tokenizer(gguf, header, isolated)
-        except ModelError:
-            raise
-        except Exception as error:  # transformers and gguf may raise any exception
-            raise ModelError(
-                f"{gguf} cannot be unpacked by transformers {transformers.__version__}: {first_line(error)}; give the "
-                "directory that it was made from"
-            ) from error
     style = GgufPrompts(gguf, header, LlamaOptions(), SamplingSettings()).choice.style
     try:
         model.save_pretrained(work)

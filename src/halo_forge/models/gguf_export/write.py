@@ -23,8 +23,8 @@ import gguf
 import numpy as np
 from gguf.utility import SafetensorsLocal
 
-from halo_forge.errors import ModelError, first_line, os_errors
-from halo_forge.models.base import SamplingSettings
+from halo_forge.errors import ModelError, os_errors
+from halo_forge.models.base import SamplingSettings, library_errors
 from halo_forge.models.directories import GGUF_LEARNED_KEY, LEARNED_FILE, MODEL_FILE, Checkpoint, short_name
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
 from halo_forge.models.llamacpp import same_tokens
@@ -57,14 +57,10 @@ def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer
     if (reason := why_unsupported(config)) is not None:
         raise NeedsConverter(reason)
     prompts = PromptTokenizer(tokenizer, read_eos_ids(weights), SamplingSettings(), str(directory), weights)
-    try:
+    with library_errors(f"{directory} cannot be written as a GGUF file"):
         vocabulary = tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id)
         with os_errors(ModelError, str(target), "make room, or choose another place"):
             _write(directory, target, file_type, config, vocabulary)
-    except ModelError:
-        raise
-    except Exception as error:  # gguf and transformers may raise any exception
-        raise ModelError(f"{directory} cannot be written as a GGUF file: {first_line(error)}") from error
     if not same_tokens(target, tokenizer):
         raise NeedsConverter("llama.cpp reads its tokenizer differently")
 

@@ -12,8 +12,7 @@ from __future__ import annotations
 import json
 import logging
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -24,7 +23,7 @@ import transformers
 from transformers.quantizers import AutoQuantizationConfig
 
 from halo_forge.errors import ModelError, first_line, pip_install
-from halo_forge.models.base import Placement, SamplingSettings
+from halo_forge.models.base import Placement, SamplingSettings, library_errors
 from halo_forge.models.directories import Checkpoint, has_vocabulary, weight_bytes, weight_files
 from halo_forge.models.gpu import STRIX_HALO, machine_gpu
 from halo_forge.models.gpu_advice import triton_advice
@@ -38,17 +37,8 @@ _TEKKEN_FILE = "tekken.json"  # Mistral's own tokenizer
 _MAX_MEMORY_FRACTION = 0.5  # on a CPU, float32 is used if the weights fit into this fraction of the memory
 
 
-@contextmanager
-def _as_model_error(directory: Path) -> Iterator[None]:
-    """Turn any error into a `ModelError`, because transformers may raise anything."""
-    try:
-        yield
-    except ModelError:
-        raise
-    except Exception as error:
-        raise ModelError(
-            f"{directory} cannot be loaded by transformers {transformers.__version__}: {first_line(error)}"
-        ) from error
+def _as_model_error(directory: Path) -> AbstractContextManager[None]:
+    return library_errors(f"{directory} cannot be loaded by transformers {transformers.__version__}")
 
 
 def read_config(weights: Checkpoint) -> Any:
