@@ -12,16 +12,17 @@ from __future__ import annotations
 import json
 import math
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import gguf
 import numpy as np
-from gguf.utility import SafetensorsLocal
+from gguf.utility import LocalTensor, SafetensorsLocal
 
 from halo_forge.errors import ModelError, os_errors
 from halo_forge.models.base import SamplingSettings, library_errors
@@ -90,29 +91,24 @@ def why_unsupported(config: Any) -> str | None:
 
 
 def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:
-    tensors, factors = _list_tensors(directory, file_type, config), _rope_factors(config)
+    tensors = _list_tensors(directory, file_type, config)
+    if config.rope_parameters.get("rope_type") == _LLAMA3_ROPE:
+        tensors.append(_rope_factors(config))
     with closing(gguf.GGUFWriter(target, config.model_type)) as writer:
         _add_settings(writer, directory, file_type, config)
         add_tokenizer(writer, directory, tokenizer, config.vocab_size)
         for tensor in tensors:
-            _add_tensor_info(writer, tensor.name, tensor.source.shape, tensor.type)
-        if factors is not None:
-            _add_tensor_info(writer, "rope_freqs.weight", factors.shape, gguf.GGMLQuantizationType.F32)
+            size = math.prod(gguf.quants.quant_shape_to_byte_shape(tensor.shape, tensor.type))
+            # The file gets the type `raw_dtype`, and not the numpy type.
+            writer.add_tensor_info(tensor.name, tensor.shape, np.dtype(np.float32), size, raw_dtype=tensor.type)
         writer.write_header_to_file()
         writer.write_kv_data_to_file()
         writer.write_ti_data_to_file()
         for tensor in tensors:
             writer.write_tensor_data(gguf.quantize(tensor.read(), tensor.type))
-        if factors is not None:
-            writer.write_tensor_data(factors)
         writer.flush()
         for file in writer.fout:
             os.fsync(file.fileno())
-
-
-def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], ggml_type: Any) -> None:
-    size = math.prod(gguf.quants.quant_shape_to_byte_shape(shape, ggml_type))
-    writer.add_tensor_info(name, shape, np.dtype(np.float32), size, raw_dtype=ggml_type)  # `raw_dtype` is written
 
 
 def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> None:
@@ -143,31 +139,27 @@ def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> 
 class _Tensor:
     name: str  # in the GGUF file
     type: Any  # in the GGUF file
-    file: Path
-    key: str  # its name in `file`
-    source: Any  # a `gguf.utility.LocalTensor`; its shape is rows and columns, or only the length of a vector
-    heads: int  # number of attention heads whose rows have to be reordered; 0 keeps the order
+    shape: tuple[int, ...]  # rows and columns, or only the length of a vector
+    read: Callable[[], Array]
+    key: str | None = None  # its name in the safetensors, unless it is calculated
 
-    def read(self) -> Array:
-        """The values in float32, in llama.cpp's order of rows."""
-        values: Array = self.source.mmap_bytes().view(_NUMPY_DTYPES[self.source.dtype]).reshape(self.source.shape)
-        if self.source.dtype == "BF16":  # a bfloat16 is the upper 16 bits of a float32
-            values = (values.astype(np.uint32) << 16).view(np.float32)
-        values = np.array(values, dtype=np.float32)
-        largest = float(np.abs(values).max(initial=0))
-        if not np.isfinite(largest):
-            raise ModelError(
-                f"{self.file}: {self.key} holds infinite numbers or NaN; train again from an undamaged model"
-            )
-        if self.type.name == "F16" and largest > _LARGEST_F16:
-            raise ModelError(
-                f"{self.file}: {self.key} holds {largest:.3g}, which is too large for f16; write f32 or bf16"
-            )
-        if not self.heads:
-            return values
-        # RoPE pairs row i with row i + head_dim/2 in transformers, but adjacent rows in llama.cpp's llama.
-        halves = values.reshape(self.heads, 2, -1, *values.shape[1:])
-        return np.ascontiguousarray(halves.swapaxes(1, 2).reshape(values.shape))
+
+def _read_values(file: Path, key: str, source: LocalTensor, ggml_type: Any, heads: int) -> Array:
+    """A tensor's values in float32, with the rows of `heads` attention heads in llama.cpp's order; 0 reorders none."""
+    values: Array = source.mmap_bytes().view(_NUMPY_DTYPES[source.dtype]).reshape(source.shape)
+    if source.dtype == "BF16":  # a bfloat16 is the upper 16 bits of a float32
+        values = (values.astype(np.uint32) << 16).view(np.float32)
+    values = np.array(values, dtype=np.float32)
+    largest = float(np.abs(values).max(initial=0))
+    if not np.isfinite(largest):
+        raise ModelError(f"{file}: {key} holds infinite numbers or NaN; train again from an undamaged model")
+    if ggml_type.name == "F16" and largest > _LARGEST_F16:
+        raise ModelError(f"{file}: {key} holds {largest:.3g}, which is too large for f16; write f32 or bf16")
+    if not heads:
+        return values
+    # RoPE pairs row i with row i + head_dim/2 in transformers, but adjacent rows in llama.cpp's llama.
+    halves = values.reshape(heads, 2, -1, *values.shape[1:])
+    return np.ascontiguousarray(halves.swapaxes(1, 2).reshape(values.shape))
 
 
 def has_own_output_layer(directory: Path) -> bool:
@@ -209,7 +201,8 @@ def _list_tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]
             ggml_type = requested_type if source.shape[-1] % block_size == 0 else gguf.GGMLQuantizationType.F16
             if len(source.shape) == 1:
                 ggml_type = gguf.GGMLQuantizationType.F32
-            tensors.append(_Tensor(name, ggml_type, file, key, source, heads if config.model_type == "llama" else 0))
+            read = partial(_read_values, file, key, source, ggml_type, heads if config.model_type == "llama" else 0)
+            tensors.append(_Tensor(name, ggml_type, source.shape, read, key))
     if not tensors:
         raise ModelError(f"{directory} has no safetensors; copy the whole directory")
     if not config.tie_word_embeddings and all(tensor.key != _OUTPUT_WEIGHT for tensor in tensors):
@@ -217,10 +210,8 @@ def _list_tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]
     return tensors
 
 
-def _rope_factors(config: Any) -> Array | None:
-    """The divisors for llama.cpp's rope frequencies, shape (half a head's width,), or ``None`` if they are all 1."""
-    if config.rope_parameters.get("rope_type", "default") != _LLAMA3_ROPE:
-        return None
+def _rope_factors(config: Any) -> _Tensor:
+    """The divisors for llama.cpp's rope frequencies with Llama 3's scaling, shape (half a head's width,)."""
     import torch
     from transformers.modeling_rope_utils import ROPE_INIT_FUNCTIONS
 
@@ -228,4 +219,4 @@ def _rope_factors(config: Any) -> Array | None:
     head_dim = 2 * len(scaled_frequencies)
     base_frequencies = config.rope_parameters["rope_theta"] ** -(np.arange(0, head_dim, 2) / head_dim)
     factors: Array = (base_frequencies / scaled_frequencies.double().numpy()).astype(np.float32)
-    return factors
+    return _Tensor("rope_freqs.weight", gguf.GGMLQuantizationType.F32, factors.shape, lambda: factors)
