@@ -178,8 +178,7 @@ def has_own_output_layer(directory: Path) -> bool:
 
 
 def _list_tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
-    architectures = {name: number for number, name in gguf.MODEL_ARCH_NAMES.items()}
-    name_map = gguf.get_tensor_name_map(architectures[config.model_type], config.num_hidden_layers)
+    name_map = gguf.get_tensor_name_map(gguf.MODEL_ARCH[config.model_type.upper()], config.num_hidden_layers)
     requested_type = gguf.GGMLQuantizationType[file_type.upper()]
     block_size, _ = gguf.GGML_QUANT_SIZES[requested_type]
     heads_by_projection = {".q_proj.": config.num_attention_heads, ".k_proj.": config.num_key_value_heads}
