@@ -144,11 +144,7 @@ def model_directory(path: Path) -> Path | None:
 
 def models_in(path: Path) -> list[Path]:
     """The subdirectories of `path` that hold a model or an adapter (see `model_directory`)."""
-    try:
-        children = sorted(path.iterdir())
-    except OSError:
-        return []
-    return [child for child in children if model_directory(child) is not None]
+    return [child for child in sorted(path.glob("*")) if model_directory(child) is not None]
 
 
 def short_name(path: Path) -> str:
