@@ -60,13 +60,8 @@ class PromptCache:
         """Reserve a slot whose cache holds the last of `prefixes`. Each prefix extends the one before it."""
         takes_several_requests = len(prefixes) > 1 or any(len(tokens) > _CHUNK_TOKENS for tokens, _ in prefixes)
         needs_slot_0 = self._is_batch_invariant and takes_several_requests  # see the module's docstring
-        if not needs_slot_0:
-            with self._reserve_slot(self._slots) as slot:
-                self._load(slot, prefixes)
-                yield slot
-            return
-        tokens, snapshot = prefixes[-1]
-        if len(self._slots) > 1:  # compute in slot 0, but sample in another, to free slot 0 for the next prompt
+        if needs_slot_0 and len(self._slots) > 1:  # sample in another slot, to free slot 0 for the next prompt
+            tokens, snapshot = prefixes[-1]
             snapshot.is_reused = True
             if snapshot.tokens != tokens:
                 with self._reserve_slot([0]):
@@ -75,9 +70,10 @@ class PromptCache:
                 if self._restore(slot, tokens, snapshot):
                     yield slot
                     return
-        with self._reserve_slot([0]):  # there is no other slot, or the snapshot could not be restored
-            self._load(0, prefixes)
-            yield 0
+        # A prompt that needs slot 0 stays there if there is no other slot, or its snapshot could not be restored.
+        with self._reserve_slot([0] if needs_slot_0 else self._slots) as slot:
+            self._load(slot, prefixes)
+            yield slot
 
     def may_overlap(self, slot: int) -> bool:
         """Whether the next prompt may be computed before the sample in `slot` has its first token."""
