@@ -212,8 +212,8 @@ def _replace_attention(node: Any, layer: Layer, keys: Any, values: Any, tables: 
     query, key, value = (node.input_value(i) for i in range(3))
     shape = query.get_partial_shape()
     groups, width = shape[2].get_length(), shape[3].get_length()  # `groups`: query heads for each KV head
-    scale = node.input_value(4) if node.get_input_size() > 4 else _float32_constant(width**-0.5)
-    no_ints, no_floats, zero = _int32_constant([]), _float32_constant([]), _int32_constant(0)
+    scale = node.input_value(4) if node.get_input_size() > 4 else _constant(width**-0.5, np.float32)
+    no_ints, no_floats, zero = _constant([], np.int32), _constant([], np.float32), _constant(0, np.int32)
     paged = PagedAttention(
         [
             _flatten(query, layer.heads * groups * width),
@@ -223,7 +223,7 @@ def _replace_attention(node: Any, layer: Layer, keys: Any, values: Any, tables: 
             values.output(0),
             *(table.output(0) for table in tables),
             scale,
-            _int32_constant(layer.window),
+            _constant(layer.window, np.int32),
             no_floats,  # slopes of ALiBi
             max_length.output(0),
             no_ints,  # eviction: number of queries whose scores are summed
@@ -233,13 +233,13 @@ def _replace_attention(node: Any, layer: Layer, keys: Any, values: Any, tables: 
             no_floats,  # sparse attention: threshold
             zero,  # sparse attention: block size
             zero,  # sparse attention: stride
-            _float32_constant(np.zeros((0, 0, 0, 0))),  # sinks
+            _constant(np.zeros((0, 0, 0, 0)), np.float32),  # sinks
             zero,  # adaptive eviction: start size
             no_ints,  # adaptive eviction: evictable sizes
             no_ints,  # adaptive eviction: block indices for diversity
             no_ints,  # adaptive eviction: where the block indices begin
             no_ints,  # token types
-            ops.constant(np.zeros(0, dtype=np.uint8)).output(0),  # query bias
+            _constant([], np.uint8),  # query bias
             no_ints,  # where the query bias begins
         ]
     )
@@ -261,12 +261,8 @@ def _parameter(name: str, kind: Any, shape: list[int]) -> Any:
     return parameter
 
 
-def _float32_constant(value: Any) -> Any:
-    return ops.constant(np.array(value, dtype=np.float32)).output(0)
-
-
-def _int32_constant(value: Any) -> Any:
-    return ops.constant(np.array(value, dtype=np.int32)).output(0)
+def _constant(value: Any, dtype: Any) -> Any:
+    return ops.constant(np.array(value, dtype=dtype)).output(0)
 
 
 def _shape_of(port: Any, blocks: int) -> Any:
