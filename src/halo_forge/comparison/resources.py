@@ -138,7 +138,9 @@ def _largest(values: Iterable[float | None]) -> float | None:
 
 def _ratio(dividends: Iterable[float | None], divisors: Iterable[float | None]) -> float | None:
     numerator, denominator = total(dividends), total(divisors)
-    return numerator / denominator if numerator is not None and denominator else None
+    if numerator is None or not denominator:
+        return None
+    return float(f"{numerator / denominator:.12g}")  # equal ratios may differ by rounding errors
 
 
 RESOURCES = (

@@ -184,3 +184,13 @@ def test_a_notebook_shows_the_markdown_report() -> None:
     comparison, board = side_by_side(GRID[:2]), board_of(GRID)
     assert comparison._repr_markdown_() == table_formats.to_markdown(comparison)
     assert board._repr_markdown_() == table_formats.to_markdown(board)
+
+
+def test_a_rounding_error_in_the_cost_puts_no_model_on_the_front() -> None:
+    def priced(solved: int, total: float) -> tuple[Estimate, list[Result]]:
+        cost = {"price_in": 1, "price_out": 1, "total": total}
+        return Estimate(solved / 30, None, None, 0, 0), [cell("a", "x", solved, cost=cost)]
+
+    (trade_off,) = trade_offs({"weak": priced(1, 0.1), "strong": priced(3, 0.1 * 3)})
+    assert [name for name, point in trade_off.points.items() if point.unbeaten] == ["strong"]
+    assert not trade_off.amounts_differ
