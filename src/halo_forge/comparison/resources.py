@@ -95,9 +95,12 @@ def _gpu_memory(results: Sequence[Result]) -> float | None:
 def _speed(results: Sequence[Result]) -> float | None:
     if len(results) == 1:
         return results[0].tokens.per_second
-    tokens = [result.tokens for result in results]
-    seconds = (t.completion / t.per_second if t.completion is not None and t.per_second else None for t in tokens)
-    return _ratio((t.completion for t in tokens), seconds)
+    return _ratio((r.tokens.completion for r in results), map(_generation_s, results))
+
+
+def _generation_s(result: Result) -> float | None:
+    count, speed = result.tokens.completion, result.tokens.per_second
+    return count / speed if count and speed else result.timing.generation_time
 
 
 def _energy(results: Sequence[Result]) -> float | None:

@@ -194,3 +194,8 @@ def test_a_rounding_error_in_the_cost_puts_no_model_on_the_front() -> None:
     (trade_off,) = trade_offs({"weak": priced(1, 0.1), "strong": priced(3, 0.1 * 3)})
     assert [name for name, point in trade_off.points.items() if point.unbeaten] == ["strong"]
     assert not trade_off.amounts_differ
+
+
+def test_a_benchmark_without_tokens_counts_for_the_speed() -> None:
+    silent = cell("a", "y", 0, tokens={"completion": 0, "per_second": 0}, timing={"generation_time": 4})
+    assert amounts(measured(1), silent)["tokens_per_second"] == 60 / (6 + 4)
