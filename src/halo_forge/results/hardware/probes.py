@@ -51,7 +51,8 @@ class Smi:
     def energy_j(self) -> float:
         """Joules since an arbitrary start. The accumulator counts in units of ``counter_resolution`` microjoules."""
         count = self.amdsmi.amdsmi_get_energy_count(self.handle)
-        return float(count["energy_accumulator"]) * float(count["counter_resolution"]) * _MICRO
+        accumulator = count.get("energy_accumulator", count.get("power"))  # its name in older versions of ROCm
+        return float(accumulator) * float(count["counter_resolution"]) * _MICRO
 
     def power_w(self) -> float:
         """Power in watts. The GPU's generation decides which of the fields is set; the others are ``N/A`` or 0."""

@@ -356,3 +356,11 @@ def test_a_missing_power_file_is_not_blamed_if_amdsmi_has_the_power(strix: Path)
     assert hardware is not None
     assert "too far apart" in hardware.reasons["gpu_energy_wh"]
     assert "power1" not in hardware.reasons["gpu_energy_wh"]
+
+
+def test_the_counter_of_an_older_amdsmi_is_read() -> None:
+    class Older(RecordedSmi):
+        def amdsmi_get_energy_count(self, handle: str) -> dict[str, Any]:
+            return {"power": 10_000_000, "counter_resolution": 15.3, "timestamp": 1}
+
+    assert Smi(Older({}), "handle").energy_j() == pytest.approx(153)
