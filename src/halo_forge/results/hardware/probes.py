@@ -228,11 +228,13 @@ class NvidiaGpu:
         return int(memory.used)
 
     def _temperature_c(self, handle: Any) -> float:
-        sensor = self.nvml.NVML_TEMPERATURE_GPU
-        try:
-            return float(self.nvml.nvmlDeviceGetTemperature(handle, sensor))
-        except Exception:  # CUDA 14 removes the call above, and older drivers lack the call below
-            return float(self.nvml.nvmlDeviceGetTemperatureV(handle, sensor))
+        errors = set()  # CUDA 14 removes the first call, and older drivers lack the second
+        for call in ("nvmlDeviceGetTemperature", "nvmlDeviceGetTemperatureV"):
+            try:
+                return float(getattr(self.nvml, call)(handle, self.nvml.NVML_TEMPERATURE_GPU))
+            except Exception as error:
+                errors.add(describe_error(error))
+        raise ValueError("; ".join(sorted(errors)))
 
 
 def _pids(try_read: ValueReader, handle: Any, processes: Callable[[Any], Sequence[Any]]) -> frozenset[int]:

@@ -364,3 +364,12 @@ def test_the_counter_of_an_older_amdsmi_is_read() -> None:
             return {"power": 10_000_000, "counter_resolution": 15.3, "timestamp": 1}
 
     assert Smi(Older({}), "handle").energy_j() == pytest.approx(153)
+
+
+def test_a_missing_call_does_not_hide_why_there_is_no_temperature() -> None:
+    recording, _ = Recording.of("two_gpus.jsonl")
+    recording.moments[0]["gpus"][0] |= {
+        "nvmlDeviceGetTemperature": {"error": "Not Supported"},
+        "nvmlDeviceGetTemperatureV": {"error": "Function Not Found"},
+    }
+    assert "Not Supported" in nvidia_gpus(recording)[0].read().faults["temperature_c"]
