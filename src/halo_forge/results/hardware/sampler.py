@@ -52,7 +52,6 @@ _TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
 _COUNTER_LAG_S = 1.0  # an energy counter may update only this often
 _MAX_GAP_S = 30.0  # power and load are not interpolated between readings that are further apart
 _MAX_FOREIGN_PIDS = 8
-_STALLED = "its energy counter stands still"
 
 
 @dataclass(frozen=True, slots=True)
@@ -308,16 +307,17 @@ def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: floa
     was reloaded), the power is interpolated linearly between the readings. `seconds` is the time between them, on a
     clock that stops while the machine sleeps.
     """
-    counter_j = _counter_increase(before, now, seconds, log.info.wraps_at_j)
+    # A stalled counter may catch up, with energy that was already calculated from the power.
+    counter_j = None if log.counter_replaced else _counter_increase(before, now, seconds, log.info.wraps_at_j)
     # Every device that is on draws some power, so a counter that stands still is broken, as in some virtual machines.
-    if counter_j == 0 and (seconds >= _COUNTER_LAG_S or not log.counted):
-        log.faults["energy_j"] = _STALLED
+    is_stalled = counter_j == 0 and (seconds >= _COUNTER_LAG_S or not log.counted)
+    if is_stalled:
+        log.faults["energy_j"] = "its energy counter stands still"
         counter_j = None
 
     powers = [power_w for power_w in (before.power_w, now.power_w) if power_w is not None and 0 <= power_w <= MAX_W]
-    if powers and log.faults.get("energy_j") == _STALLED:
-        counter_j = None  # it may catch up, with energy that was already calculated from the power
     if not counter_j and len(powers) == 2 and seconds <= _MAX_GAP_S:
+        log.counter_replaced |= is_stalled
         return sum(powers) / 2 * seconds
     log.counted |= counter_j is not None
     return counter_j

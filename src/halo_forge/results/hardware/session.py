@@ -117,6 +117,7 @@ class DeviceLog:
 
     Attributes:
         counted: whether its energy counter was used at least once.
+        counter_replaced: whether its power has stood in for its stalled counter, which is ignored from then on.
         ours: whether a process of the run was observed on it.
         others: ids of observed processes that do not belong to the run.
         strangers: whether a process was observed whose owner is unknown, because it is in a different PID namespace.
@@ -126,6 +127,7 @@ class DeviceLog:
 
     info: DeviceInfo
     counted: bool = False
+    counter_replaced: bool = False
     ours: bool = False
     others: tuple[int, ...] = ()
     strangers: bool = False

@@ -105,6 +105,14 @@ def test_counter_that_stalls_and_catches_up_counts_nothing_twice() -> None:
     readings[4] = Reading(energy_j=200.0)  # no power at the moment when it catches up
     session = looked_at([listed(readings)], range(6))
     assert (joules(session), known_s(session)) == (150, 3)
+    readings[3] = Reading(energy_j=50.0)  # nor just before
+    assert joules(looked_at([listed(readings)], range(6))) == 100
+
+
+def test_a_failed_read_of_a_stalled_counter_counts_nothing_twice() -> None:
+    readings = [Reading(energy_j=e, power_w=50.0) for e in (0.0, 50.0, 50.0, None, 50.0, 250.0)]
+    readings[3] = Reading(power_w=50.0, faults={"energy_j": "Unknown Error"})
+    assert joules(looked_at([listed(readings)], range(6))) == 250
 
 
 def test_driver_that_answers_late_loses_no_energy(monkeypatch: pytest.MonkeyPatch) -> None:
