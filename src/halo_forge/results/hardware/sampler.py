@@ -52,6 +52,7 @@ _TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
 _COUNTER_LAG_S = 1.0  # an energy counter may update only this often
 _MAX_GAP_S = 30.0  # power and load are not interpolated between readings that are further apart
 _MAX_FOREIGN_PIDS = 8
+_TOO_FAR_APART = "its readings were too far apart"
 
 
 @dataclass(frozen=True, slots=True)
@@ -288,7 +289,7 @@ def _usage(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> Dev
     energy_j = _energy_between(log, before, now, seconds)
     busy = [reading.busy_pct for reading in (before, now) if reading.busy_pct is not None]
     if busy and seconds > _MAX_GAP_S:  # this process was suspended, or a driver hung
-        log.faults["busy_pct"] = log.faults["power_w"] = "its readings were too far apart"
+        log.faults["busy_pct"] = _TOO_FAR_APART
         busy = []
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,
@@ -319,6 +320,8 @@ def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: floa
     if not counter_j and len(powers) == 2 and seconds <= _MAX_GAP_S:
         log.counter_replaced |= is_stalled
         return sum(powers) / 2 * seconds
+    if counter_j is None and seconds > _MAX_GAP_S:
+        log.faults["power_w"] = _TOO_FAR_APART
     log.counted |= counter_j is not None
     return counter_j
 

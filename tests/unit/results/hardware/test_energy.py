@@ -154,6 +154,11 @@ def test_power_over_a_long_gap_is_not_guessed_and_a_counter_is() -> None:
     assert hardware(counter).gpu_energy_wh == pytest.approx(10_200 / 3600)
 
 
+def test_a_long_gap_is_named_for_a_gpu_without_a_load() -> None:
+    readings = [Reading(power_w=100.0, faults={"energy_j": "Not Supported"})] * 4
+    assert "too far apart" in hardware(looked_at([listed(readings)], [0, 1, 101, 102])).reasons["gpu_energy_wh"]
+
+
 def test_load_over_a_long_gap_is_not_guessed() -> None:
     found = hardware(looked_at([listed(Reading(busy_pct=pct) for pct in (100.0, 100.0, 0.0))], [0, 1, 3600]))
     assert found.reasons["gpu_utilization_pct"] == "its readings were too far apart"
