@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 
 import psutil
 
+from halo_forge.results.hardware.devices import MIN_COVERAGE
 from halo_forge.results.hardware.probes import amd_gpus, cpu_packages, nvidia_gpus
 from halo_forge.results.hardware.session import (
     MAX_SLICES,
@@ -121,6 +122,7 @@ class _Sampler:
     store_at: float = 0.0
 
     def run(self) -> None:
+        deadline = time.monotonic() + _TIMEOUT_S  # then the run starts without waiting for the first reading
         try:
             collector = self.find_devices()
             collector.collect(time.time(), time.monotonic())
@@ -135,7 +137,8 @@ class _Sampler:
                 if time.monotonic() >= self.store_at:
                     self._store(collector, started, complete=False)
             collector.collect(time.time(), time.monotonic())
-            self._store(collector, started, complete=True)
+            now = time.monotonic()
+            self._store(collector, started, complete=now - started >= MIN_COVERAGE * (now - deadline))
         except Exception as error:  # measuring never stops the run
             _log.warning("hardware measurement has stopped: %s", describe_error(error))
             _log.debug("measuring failed", exc_info=True)

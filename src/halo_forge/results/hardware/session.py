@@ -140,7 +140,7 @@ class Session:
 
     Attributes:
         number: session number, as in the samples.
-        complete: whether measuring continued to the end. Otherwise the process was killed, or measuring failed.
+        complete: whether it was measured from start to end. Otherwise the process was killed, or measuring failed.
         slices: in order of time.
         missing: why there are no devices of a kind.
         faults: other errors, one line each.

@@ -7,6 +7,7 @@ import threading
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -110,6 +111,27 @@ def test_driver_that_hangs_is_left_alone(monkeypatch: pytest.MonkeyPatch) -> Non
     answer.set()
     thread.join()
     assert kept == [], "the run's files were closed by then"
+
+
+@pytest.mark.parametrize(("delay_s", "complete"), [(5, True), (15, True), (100, False)])
+def test_a_session_whose_devices_were_found_too_late_is_incomplete(
+    monkeypatch: pytest.MonkeyPatch, delay_s: float, complete: bool
+) -> None:
+    clock = SimpleNamespace(now=0.0, time=lambda: clock.now, monotonic=lambda: clock.now, thread_time=lambda: 0.0)
+    monkeypatch.setattr(sampler, "time", clock)
+    kept: list[Session] = []
+
+    def slow() -> Collector:
+        clock.now = delay_s
+        return Collector([], quiet_host)
+
+    def keep(session: Session) -> None:
+        kept.append(session)
+        clock.now = 1000
+
+    with measure(slow, 0, keep):
+        pass
+    assert kept[-1].complete is complete
 
 
 def test_sessions_are_kept_with_the_run(tmp_path: Path) -> None:
