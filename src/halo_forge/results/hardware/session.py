@@ -18,6 +18,8 @@ from halo_forge.types import JSONObject
 N = TypeVar("N", int, float)
 T = TypeVar("T")
 _Finite = Annotated[float, msgspec.Meta(gt=-1e18, lt=1e18)]  # excludes infinities and NaN
+_Amount = Annotated[float, msgspec.Meta(ge=0, lt=1e18)]
+_Bytes = Annotated[int, msgspec.Meta(ge=0)]
 
 MAX_W = 3_000.0  # per device; a counter that implies more was reset
 MAX_SLICES = 512  # per session; beyond that, slices are merged in pairs
@@ -32,11 +34,11 @@ class DeviceUsage(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
         busy_s: busy seconds out of `load_known_s`, the seconds for which the load is known.
     """
 
-    energy_j: _Finite
-    known_s: _Finite
-    memory_bytes: int | None
-    busy_s: _Finite
-    load_known_s: _Finite
+    energy_j: _Amount
+    known_s: _Amount
+    memory_bytes: _Bytes | None
+    busy_s: _Amount
+    load_known_s: _Amount
     temperature_c: _Finite | None
 
 
@@ -54,12 +56,12 @@ class Slice(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
     start: _Finite
     end: _Finite
-    seconds: _Finite
+    seconds: _Amount
     devices: tuple[DeviceUsage, ...]
-    memory_bytes: int | None
-    system_bytes: int | None
-    busy_s: _Finite
-    total_s: _Finite
+    memory_bytes: _Bytes | None
+    system_bytes: _Bytes | None
+    busy_s: _Amount
+    total_s: _Amount
 
     def part_within(self, start: float, end: float) -> float:
         """The fraction of this slice, 0 to 1, that lies between two Unix times."""

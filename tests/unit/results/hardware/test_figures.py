@@ -320,6 +320,7 @@ def test_session_there_and_back() -> None:
     lambda data: data["slices"][0][3][0].__setitem__(0, float("nan")), lambda data: data.update(devices=None),
     lambda data: data["devices"][0]["info"].update(kind="tpu"), lambda data: data.update(missing=[]),
     lambda data: data["slices"][0].__setitem__(2, None), lambda data: data["slices"][0].append(1),
+    lambda data: data["slices"][0][3][0].__setitem__(0, -1), lambda data: data["slices"][0].__setitem__(4, -1),
 ])  # fmt: skip
 def test_damaged_session_is_refused(change: Any) -> None:
     data = json.loads(json.dumps(encode_session(looked_at([steady()], range(5)))))
