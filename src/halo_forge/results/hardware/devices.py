@@ -103,15 +103,16 @@ def _device_summary(places: Sequence[tuple[Session, int]]) -> JSONObject:
 
 def session_notes(sessions: Sequence[Session]) -> tuple[str, ...]:
     """Notes on figures that cover more or less than the run itself, without repeats."""
-    return tuple(dict.fromkeys(line for session in sessions for line in _notes(session)))
+    part = "a part of this run" if any(log.ours for session in sessions for log in session.devices) else "this run"
+    return tuple(dict.fromkeys(line for session in sessions for line in _notes(session, part)))
 
 
-def _notes(session: Session) -> Iterator[str]:
+def _notes(session: Session, part: str) -> Iterator[str]:
     gpus = counted_devices(session, DeviceKind.GPU)
     logs = [session.devices[index] for index in gpus]
     if logs and not any(log.ours for log in logs):
         which, it = ("the machine's GPU", "it") if len(logs) == 1 else (f"all {len(logs)} GPUs of the machine", "them")
-        yield f"no process of this run was seen on a GPU: the GPU figures are those of {which}, whoever used {it}"
+        yield f"no process of {part} was seen on a GPU: the GPU figures are those of {which}, whoever used {it}"
     for log in logs:
         if log.info.in_package:
             yield f"{log.info.name} is integrated into a CPU: its power includes the CPU's; they are never added"

@@ -154,6 +154,12 @@ def test_no_process_on_any_gpu() -> None:
     assert "all 2 GPUs of the machine, whoever used them" in found.notes[0]
 
 
+def test_the_note_on_unseen_processes_allows_for_other_shards() -> None:
+    seen, unseen = looked_at([steady("a", pids=ME)], range(3)), looked_at([steady("b")], range(3), 1)
+    assert hardware(unseen).notes[0].startswith("no process of this run was seen")
+    assert hardware(seen, unseen).notes[0].startswith("no process of a part of this run was seen")
+
+
 def test_sessions_add_up() -> None:
     first, second = (looked_at([steady()], range(101), number, BEGAN + 1000 * number) for number in (0, 1))
     spans = PhaseSpans(
