@@ -136,9 +136,11 @@ def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, fl
     for number in sorted({number for phase in phases for number in phase}):
         spans = [phase[number] for phase in phases if number in phase]
         start, end = min(first for first, _ in spans), max(last for _, last in spans)
-        slices = (period for session in sessions if session.number == number for period in session.slices)
-        work_s[number] = max(0.0, end - start)
-        missing_s[number] = work_s[number] - sum(max(0.0, min(one.end, end) - max(one.start, start)) for one in slices)
+        slices = [period for session in sessions if session.number == number for period in session.slices]
+        covered_s = sum(max(0.0, min(one.end, end) - max(one.start, start)) for one in slices)
+        missing_s[number] = max(0.0, end - start - covered_s)  # slices overlap if the clock was set back
+        awake_s = sum(one.seconds * one.part_within(start, end) for one in slices)
+        work_s[number] = missing_s[number] + awake_s
     if sum(missing_s.values()) <= (1 - MIN_COVERAGE) * sum(work_s.values()):
         return None
 

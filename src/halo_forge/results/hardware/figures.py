@@ -227,6 +227,8 @@ def _phase(
 ) -> HardwareFigures | None:
     gap = gap or coverage_gap(sessions, spans)  # a small gap in the run may be most of a short phase
     reason = gap if spans else "this run had no such phase"
+    if any(end < start for start, end in spans.values()):
+        reason = "the clock was set back during this phase"
     if reason is not None:
         reasons[f"phases.{name}"] = reason
         return None

@@ -366,3 +366,19 @@ def test_the_pause_before_a_session_is_no_part_of_its_unmeasured_time() -> None:
     gone = replace(looked_at([steady()], range(101)), complete=False)
     found = hardware(gone, spans=PhaseSpans({0: (BEGAN + 500, BEGAN + 520)}, {}))
     assert found.reasons["gpu_energy_wh"].startswith("20.0 of 20.0 s")
+
+
+@pytest.mark.parametrize("jump_s", [30_000, -60])
+def test_a_jump_of_the_clock_hides_no_unmeasured_session(jump_s: float) -> None:
+    collector = Collector([steady(looks=201)], quiet_host)
+    for second in range(201):
+        collector.collect(BEGAN + second + (jump_s if second > 100 else 0), second)
+    spans = PhaseSpans({0: (BEGAN, BEGAN + 200 + jump_s), 1: (BEGAN + 40_000, BEGAN + 40_050)}, {})
+    found = hardware(collector.session(0, complete=True), spans=spans)
+    assert found.reasons["energy_wh"] == "session 1 of this run was not measured"
+
+
+def test_a_phase_that_ends_before_it_starts_has_no_figures() -> None:
+    found = hardware(looked_at([steady()], range(101)), spans=PhaseSpans({0: (BEGAN + 50, BEGAN - 500)}, {}))
+    assert (found.gpu_energy_wh, found.phases["generation"]) == (pytest.approx(1), None)
+    assert found.reasons["phases.generation"] == "the clock was set back during this phase"
