@@ -148,10 +148,8 @@ def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, fl
     completions = [session.complete for session in sessions if session.number == worst]
     if not completions:
         return f"session {worst} of this run was not measured"
-    why = "the run was killed, or measuring failed"
-    if all(completions):
-        why = "a driver took long to answer, or the clock was set"
-    return f"{round(missing_s[worst], 3)} of {round(work_s[worst], 3)} s of session {worst} were not measured; {why}"
+    gap = f"{round(missing_s[worst], 3)} of {round(work_s[worst], 3)} s of session {worst} were not measured"
+    return gap if all(completions) else f"{gap}; the run was killed, or measuring failed"
 
 
 def chart_columns(sessions: Sequence[Session]) -> dict[str, list[float | None] | None]:

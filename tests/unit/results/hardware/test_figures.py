@@ -382,3 +382,8 @@ def test_a_phase_that_ends_before_it_starts_has_no_figures() -> None:
     found = hardware(looked_at([steady()], range(101)), spans=PhaseSpans({0: (BEGAN + 50, BEGAN - 500)}, {}))
     assert (found.gpu_energy_wh, found.phases["generation"]) == (pytest.approx(1), None)
     assert found.reasons["phases.generation"] == "the clock was set back during this phase"
+
+
+def test_no_cause_is_guessed_for_an_unmeasured_session_that_has_the_number_of_a_stopped_one() -> None:
+    found = hardware(looked_at([steady()], range(3)), spans=PhaseSpans({0: (BEGAN + 500, BEGAN + 520)}, {}))
+    assert found.reasons["energy_wh"] == "20.0 of 20.0 s of session 0 were not measured"
