@@ -169,7 +169,7 @@ def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str | None:
 def summarize_hardware(
     sessions: Sequence[Session], spans: PhaseSpans, *, tokens: int | None, solved: int, notes: Iterable[str] = ()
 ) -> Hardware | None:
-    """All hardware figures; ``None`` if no session was measured.
+    """All hardware figures; ``None`` if measuring started in no session.
 
     Args:
         spans: when the run's sessions generated and judged.
