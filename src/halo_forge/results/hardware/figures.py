@@ -151,7 +151,7 @@ def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
 
 
 def _pct(part: float, whole: float) -> float:
-    return min(100.0, 100 * part / whole)  # rounding may push the sum slightly above the whole
+    return min(100.0, max(0.0, 100 * part / whole))  # rounding may push the sum slightly above the whole
 
 
 def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None]) -> float | str:

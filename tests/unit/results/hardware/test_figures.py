@@ -387,3 +387,9 @@ def test_a_phase_that_ends_before_it_starts_has_no_figures() -> None:
 def test_no_cause_is_guessed_for_an_unmeasured_session_that_has_the_number_of_a_stopped_one() -> None:
     found = hardware(looked_at([steady()], range(3)), spans=PhaseSpans({0: (BEGAN + 500, BEGAN + 520)}, {}))
     assert found.reasons["energy_wh"] == "20.0 of 20.0 s of session 0 were not measured"
+
+
+def test_negative_cpu_time_of_an_earlier_version_is_read() -> None:
+    data = json.loads(json.dumps(encode_session(looked_at([steady()], range(2)))))
+    data["slices"][0][-2:] = [-0.01, 4.0]
+    assert hardware(decode_session(data)).cpu_utilization_pct == 0
