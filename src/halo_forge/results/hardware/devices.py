@@ -130,8 +130,8 @@ def _notes(session: Session, part: str) -> Iterator[str]:
         yield f"the machine slept for {asleep_s:.0f} s, or its clock was set forward; that time is in no figure"
 
 
-def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, float]]) -> str | None:
-    """A message that names the largest part of the run that was not measured; ``None`` if enough of the run was."""
+def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, float]]) -> float | str:
+    """The seconds of the phases that were not measured. If they are too many, a message that names the largest part."""
     work_s, missing_s = {}, {}  # by session
     for number in sorted({number for phase in phases for number in phase}):
         spans = [phase[number] for phase in phases if number in phase]
@@ -142,7 +142,7 @@ def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, fl
         awake_s = sum(one.seconds * one.part_within(start, end) for one in slices)
         work_s[number] = missing_s[number] + awake_s
     if sum(missing_s.values()) <= (1 - MIN_COVERAGE) * sum(work_s.values()):
-        return None
+        return sum(missing_s.values())
 
     worst = max(missing_s, key=missing_s.__getitem__)
     completions = [session.complete for session in sessions if session.number == worst]

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from operator import attrgetter
 
 from halo_forge.results.hardware.devices import (
     GIB,
@@ -66,104 +65,104 @@ class MissingReasons(dict[str, str]):
         return value
 
 
-def compute_figures(parts: Sequence[SessionSpan], reasons: MissingReasons) -> HardwareFigures:
-    """Compute the hardware figures over the given parts of sessions. Reasons for missing ones go into `reasons`."""
+def compute_figures(parts: Sequence[SessionSpan], reasons: MissingReasons, missed_s: float = 0.0) -> HardwareFigures:
+    """Compute the hardware figures over the given parts of sessions. Reasons for missing ones go into `reasons`.
+
+    `missed_s` is the time that the figures should cover too, but in which nothing was measured.
+    """
     parts = [part for part in parts if part.seconds]  # a phase may lie outside of all slices
     seconds = sum(part.seconds for part in parts)
+    scope = _Scope(parts, allowed_unknown_s=max(0.0, seconds - MIN_COVERAGE * (seconds + missed_s)))
     energy = {
-        kind: reasons.record(_energy_wh(parts, kind), f"{kind}_energy_wh", f"{kind}_power_avg_w") for kind in DeviceKind
+        kind: reasons.record(scope.energy_wh(kind), f"{kind}_energy_wh", f"{kind}_power_avg_w") for kind in DeviceKind
     }
     power = {kind: None if wh is None else wh * J_PER_WH / seconds for kind, wh in energy.items()}
 
     return HardwareFigures(
         seconds=seconds,
-        gpu_peak_memory_gb=reasons.record(_gpu_peak(parts, "memory_bytes", memory_gb), "gpu_peak_memory_gb"),
+        gpu_peak_memory_gb=reasons.record(scope.gpu_peak("memory_bytes", memory_gb), "gpu_peak_memory_gb"),
         gpu_power_avg_w=power[DeviceKind.GPU],
         gpu_energy_wh=energy[DeviceKind.GPU],
-        gpu_utilization_pct=reasons.record(_gpu_busy_pct(parts), "gpu_utilization_pct"),
-        gpu_temperature_max_c=reasons.record(_gpu_peak(parts, "temperature_c", hottest_c), "gpu_temperature_max_c"),
+        gpu_utilization_pct=reasons.record(scope.gpu_busy_pct(), "gpu_utilization_pct"),
+        gpu_temperature_max_c=reasons.record(scope.gpu_peak("temperature_c", hottest_c), "gpu_temperature_max_c"),
         cpu_power_avg_w=power[DeviceKind.CPU],
         cpu_energy_wh=energy[DeviceKind.CPU],
-        cpu_utilization_pct=reasons.record(_cpu_busy_pct(parts), "cpu_utilization_pct"),
-        peak_memory_gb=reasons.record(_peak_gb(parts, attrgetter("memory_bytes")), "peak_memory_gb"),
-        system_peak_memory_gb=reasons.record(_peak_gb(parts, attrgetter("system_bytes")), "system_peak_memory_gb"),
+        cpu_utilization_pct=reasons.record(scope.cpu_busy_pct(), "cpu_utilization_pct"),
+        peak_memory_gb=reasons.record(scope.host_peak_gb("memory_bytes"), "peak_memory_gb"),
+        system_peak_memory_gb=reasons.record(scope.host_peak_gb("system_bytes"), "system_peak_memory_gb"),
     )
 
 
-def _energy_wh(parts: Sequence[SessionSpan], kind: DeviceKind) -> float | str:
-    energy_j = sum(usage.energy_j * weight for usages, weight in _usages(parts, kind) for usage in usages)
-    return _why_unknown(parts, kind, "energy_j") or energy_j / J_PER_WH
+@dataclass(frozen=True, slots=True)
+class _Scope:
+    """The time that a set of figures describes. A value that is unknown for over `allowed_unknown_s` has no figure."""
 
+    parts: Sequence[SessionSpan]
+    allowed_unknown_s: float
 
-def _gpu_peak(
-    parts: Sequence[SessionSpan], attribute: str, aggregate: Callable[[Sequence[DeviceUsage]], float | None]
-) -> float | str:
-    peak = max_known(*(aggregate(usages) for usages, _ in _usages(parts, DeviceKind.GPU)))
-    return _why_unknown(parts, DeviceKind.GPU, attribute) or (_TOO_SHORT if peak is None else peak)
+    def energy_wh(self, kind: DeviceKind) -> float | str:
+        energy_j = sum(usage.energy_j * weight for usages, weight in self._usages(kind) for usage in usages)
+        return self._why_unknown(kind, "energy_j") or energy_j / J_PER_WH
 
+    def gpu_peak(self, attribute: str, aggregate: Callable[[Sequence[DeviceUsage]], float | None]) -> float | str:
+        peak = max_known(*(aggregate(usages) for usages, _ in self._usages(DeviceKind.GPU)))
+        return self._why_unknown(DeviceKind.GPU, attribute) or (_TOO_SHORT if peak is None else peak)
 
-def _gpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
-    weighted = [(usage, weight) for usages, weight in _usages(parts, DeviceKind.GPU) for usage in usages]
-    busy_s = sum(usage.busy_s * weight for usage, weight in weighted)
-    known_s = sum(usage.load_known_s * weight for usage, weight in weighted)
-    return _why_unknown(parts, DeviceKind.GPU, "busy_pct") or _pct(busy_s, known_s)
+    def gpu_busy_pct(self) -> float | str:
+        weighted = [(usage, weight) for usages, weight in self._usages(DeviceKind.GPU) for usage in usages]
+        busy_s = sum(usage.busy_s * weight for usage, weight in weighted)
+        known_s = sum(usage.load_known_s * weight for usage, weight in weighted)
+        return self._why_unknown(DeviceKind.GPU, "busy_pct") or _pct(busy_s, known_s)
 
+    def cpu_busy_pct(self) -> float | str:
+        busy_s = sum(period.busy_s * weight for period, weight in self._periods())
+        total_s = sum(period.total_s * weight for period, weight in self._periods())
+        return self._why_host_is_unknown() or (_pct(busy_s, total_s) if total_s else _TOO_SHORT)
 
-def _usages(parts: Sequence[SessionSpan], kind: DeviceKind) -> Iterator[tuple[list[DeviceUsage], float]]:
-    """For each slice, the usage of the counted devices, and the fraction of the slice that is inside its part."""
-    for part in parts:
-        for period, weight in part.periods():
-            yield counted_usages(part.session, period, kind), weight
+    def host_peak_gb(self, attribute: str) -> float | str:
+        peak = max_known(*(getattr(period, attribute) for period, _ in self._periods()))
+        return self._why_host_is_unknown() or (_TOO_SHORT if peak is None else peak / GIB)
 
+    def _periods(self) -> Iterator[tuple[Slice, float]]:
+        return (weighted for part in self.parts for weighted in part.periods())
 
-def _why_unknown(parts: Sequence[SessionSpan], kind: DeviceKind, attribute: str) -> str | None:
-    """Why this attribute of `Reading` is unknown for too much of all parts' time; ``None`` if it is not."""
-    gaps = []  # for each part: the seconds that are unknown, and its least known device
-    for part in parts:
-        known = [(part.known_s(index, attribute), index) for index in counted_devices(part.session, kind)]
-        known_s, device = min(known, default=(0.0, None))
-        gaps.append((part.seconds - known_s, part, device))
-    if _is_covered(parts, sum(unknown_s for unknown_s, _, _ in gaps)):
-        return None if parts else _TOO_SHORT
+    def _usages(self, kind: DeviceKind) -> Iterator[tuple[list[DeviceUsage], float]]:
+        """For each slice, the usage of the counted devices, and the fraction of the slice that is inside its part."""
+        for part in self.parts:
+            for period, weight in part.periods():
+                yield counted_usages(part.session, period, kind), weight
 
-    _, part, device = max(gaps, key=lambda gap: gap[0])
-    prefix = "" if len(parts) == 1 else f"session {part.session.number}: "
-    if device is None:
-        return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
-    log = part.session.devices[device]
-    if attribute != "energy_j":
-        return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
-    faults = dict.fromkeys(log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults)
-    why = "; ".join(faults) or "its readings were too far apart, or its counter jumped or was set back"
-    share = f"{round(part.known_s(device, attribute), 2):g} of {round(part.seconds, 2):g} s"
-    return f"{prefix}{log.info.name}: energy is known for {share} ({why})"
+    def _why_unknown(self, kind: DeviceKind, attribute: str) -> str | None:
+        """Why this attribute of `Reading` is unknown for too much of all parts' time; ``None`` if it is not."""
+        gaps = []  # for each part: the seconds that are unknown, and its least known device
+        for part in self.parts:
+            known = [(part.known_s(index, attribute), index) for index in counted_devices(part.session, kind)]
+            known_s, device = min(known, default=(0.0, None))
+            gaps.append((part.seconds - known_s, part, device))
+        if sum(unknown_s for unknown_s, _, _ in gaps) <= self.allowed_unknown_s:
+            return None if self.parts else _TOO_SHORT
 
+        _, part, device = max(gaps, key=lambda gap: gap[0])
+        prefix = "" if len(self.parts) == 1 else f"session {part.session.number}: "
+        if device is None:
+            return prefix + part.session.missing.get(kind, f"no {kind.name} that can be measured")
+        log = part.session.devices[device]
+        if attribute != "energy_j":
+            return prefix + (log.faults.get(attribute) or log.faults.get("read") or _TOO_SHORT)
+        faults = dict.fromkeys(log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults)
+        why = "; ".join(faults) or "its readings were too far apart, or its counter jumped or was set back"
+        share = f"{round(part.known_s(device, attribute), 2):g} of {round(part.seconds, 2):g} s"
+        return f"{prefix}{log.info.name}: energy is known for {share} ({why})"
 
-def _is_covered(parts: Sequence[SessionSpan], unknown_s: float) -> bool:
-    return unknown_s <= (1 - MIN_COVERAGE) * sum(part.seconds for part in parts)
-
-
-def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
-    periods = [weighted for part in parts for weighted in part.periods()]
-    busy_s = sum(period.busy_s * weight for period, weight in periods)
-    total_s = sum(period.total_s * weight for period, weight in periods)
-    return _why_host_is_unknown(parts) or (_pct(busy_s, total_s) if total_s else _TOO_SHORT)
+    def _why_host_is_unknown(self) -> str | None:
+        unread_s = sum(period.seconds * weight for period, weight in self._periods() if period.memory_bytes is None)
+        if unread_s <= self.allowed_unknown_s:
+            return None
+        return next((fault for part in self.parts for fault in part.session.faults), _TOO_SHORT)
 
 
 def _pct(part: float, whole: float) -> float:
     return min(100.0, max(0.0, 100 * part / whole))  # rounding may push the sum slightly above the whole
-
-
-def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None]) -> float | str:
-    peak = max_known(*(value(period) for part in parts for period, _ in part.periods()))
-    return _why_host_is_unknown(parts) or (_TOO_SHORT if peak is None else peak / GIB)
-
-
-def _why_host_is_unknown(parts: Sequence[SessionSpan]) -> str | None:
-    unread = (one.seconds * weight for part in parts for one, weight in part.periods() if one.memory_bytes is None)
-    if _is_covered(parts, sum(unread)):
-        return None
-    return next((fault for part in parts for fault in part.session.faults), _TOO_SHORT)
 
 
 def summarize_hardware(
@@ -182,16 +181,17 @@ def summarize_hardware(
     gap = coverage_gap(sessions, spans.generation, spans.judging)
     sessions = [session for session in with_used_gpus(sessions) if session.slices]  # others were killed at once
     parts = [SessionSpan(session) for session in sessions]
-    if gap is None:
-        total = compute_figures(parts, reasons)
-    else:
+    if isinstance(gap, str):
         total = HardwareFigures(seconds=sum(part.seconds for part in parts))
-        reasons.update(dict.fromkeys((name for name in HardwareFigures.model_fields if name != "seconds"), gap))
+        reasons.record(gap, *(name for name in HardwareFigures.model_fields if name != "seconds"), "energy_wh")
+        energy_wh = None
+    else:
+        total = compute_figures(parts, reasons, missed_s=gap)
+        energy_wh = reasons.record(_all_energy_wh(sessions, total, reasons), "energy_wh")
     phases = {
         name: _phase(name, sessions, phase_spans, gap, reasons)
         for name, phase_spans in (("generation", spans.generation), ("verification", spans.judging))
     }
-    energy_wh = reasons.record(gap or _all_energy_wh(sessions, total, reasons), "energy_wh")
     wh_per_solved: float | str = "energy_wh is not known"
     tokens_per_wh: float | str = wh_per_solved
     if energy_wh is not None:
@@ -222,19 +222,20 @@ def _phase(
     name: str,
     sessions: Sequence[Session],
     spans: dict[int, tuple[float, float]],
-    gap: str | None,
+    gap: float | str,
     reasons: MissingReasons,
 ) -> HardwareFigures | None:
-    gap = gap or coverage_gap(sessions, spans)  # a small gap in the run may be most of a short phase
-    reason = gap if spans else "this run had no such phase"
-    if any(end < start for start, end in spans.values()):
-        reason = "the clock was set back during this phase"
-    if reason is not None:
-        reasons[f"phases.{name}"] = reason
+    if not spans:
+        gap = "this run had no such phase"
+    elif any(end < start for start, end in spans.values()):
+        gap = "the clock was set back during this phase"
+    elif not isinstance(gap, str):
+        gap = coverage_gap(sessions, spans)  # a small gap in the run may be most of a short phase
+    if (missed_s := reasons.record(gap, f"phases.{name}")) is None:
         return None
     parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
     phase_reasons = MissingReasons()
-    figures = compute_figures(parts, phase_reasons)
+    figures = compute_figures(parts, phase_reasons, missed_s)
     for key, why in phase_reasons.items():
         if key not in reasons:  # otherwise the whole run's reason applies
             reasons[f"phases.{name}.{key}"] = why

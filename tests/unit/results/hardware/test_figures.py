@@ -393,3 +393,13 @@ def test_negative_cpu_time_of_an_earlier_version_is_read() -> None:
     data = json.loads(json.dumps(encode_session(looked_at([steady()], range(2)))))
     data["slices"][0][-2:] = [-0.01, 4.0]
     assert hardware(decode_session(data)).cpu_utilization_pct == 0
+
+
+def test_gaps_of_the_session_and_of_a_device_add_up() -> None:
+    readings = [Reading() if 500 <= i < 508 else Reading(energy_j=36.0 * i) for i in range(1001)]
+    killed = replace(looked_at([listed(readings)], range(1001)), complete=False)
+    assert hardware(killed).gpu_energy_wh is not None
+    found = hardware(killed, spans=PhaseSpans({0: (BEGAN, BEGAN + 1010)}, {}))
+    generation = found.phases["generation"]
+    assert generation is not None
+    assert (found.gpu_energy_wh, generation.gpu_energy_wh, found.peak_memory_gb) == (None, None, 1)
