@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from urllib.parse import urlsplit
 
+from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from halo_forge.types.plan import total
-
-_LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1", "0.0.0.0", "::")  # servers such as vLLM print the last two
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +81,7 @@ def _size(results: Sequence[Result]) -> float | None:
 
 def _memory(results: Sequence[Result]) -> float | None:
     """The runs' peak memory. It is unknown for a server or a Python function, whose process is not measured."""
-    if any(_server_hosts(result) or result.setting("model", "engine") == "function" for result in results):
+    if any("://" in _source(result) or result.setting("model", "engine") == "function" for result in results):
         return None
     return _largest(r.hardware.peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
 
@@ -121,17 +119,13 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
 
 
 def _ran_locally(result: Result) -> bool:
-    """Whether the samples came from the run's own process or from `_LOCAL_HOSTS`, so that the model was measured."""
+    """Whether all samples came from a model on the run's own machine, so that the model was measured."""
     is_from_sample_file = "halo_forge" in result.run and "sampling" not in result.run
-    return not is_from_sample_file and all(host in _LOCAL_HOSTS for host in _server_hosts(result))
+    return not (is_from_sample_file or result.setting("model", "remote") or is_remote(_source(result)))
 
 
-def _server_hosts(result: Result) -> Sequence[str | None]:
-    sources = str(result.setting("model", "source")).split(", ")  # several servers may have shared the samples
-    try:
-        return [urlsplit(source).hostname for source in sources if source.startswith(("http://", "https://"))]
-    except ValueError:
-        return sources
+def _source(result: Result) -> str:
+    return str(result.setting("model", "source"))
 
 
 def _largest(values: Iterable[float | None]) -> float | None:

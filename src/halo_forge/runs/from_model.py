@@ -48,6 +48,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.answer_faults import has_completion_prompts
+from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
@@ -558,7 +559,8 @@ class FromModel:
             raise different_run(store.files, list(self._model_changes))
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
-        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning})
+        remote = {identity.REMOTE: is_remote(self._engine.info.source)}
+        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning, **remote})
 
         generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None

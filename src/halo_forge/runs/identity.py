@@ -32,8 +32,15 @@ _VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 OMITTED = "omitted_settings"  # the key for the sampling settings that a server refused
 WEIGHTS_WARNING = "weights_warning"  # the key for the warning that a server's model may have changed
 LACKS_TEMPLATE = "lacks_template"  # the key for a server that refused chat prompts, and got completion prompts instead
+REMOTE = "remote"  # the key for a run to which a server on another machine has contributed
 DEVICES, LOAD_TIME, DETERMINISTIC = "devices", "load_time", "deterministic"
-ACCUMULATED_KEYS = ("engine_version", OMITTED, DEVICES, DETERMINISTIC)  # the model's keys that cover all sessions
+ACCUMULATED_KEYS = (
+    "engine_version",
+    OMITTED,
+    DEVICES,
+    DETERMINISTIC,
+    REMOTE,
+)  # the model's keys that cover all sessions
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
 _MAX_PACKAGES_SHOWN = 3
 Hashes = dict[str, dict[str, str]]  # see `problem_hashes`
@@ -97,8 +104,9 @@ def combined_model(*models: JSONObject) -> JSONObject:
         combined[WEIGHTS_WARNING] = warnings[-1]
     if any(model.get(DETERMINISTIC) is False for model in models):
         combined[DETERMINISTIC] = False
-    if any(model.get(LACKS_TEMPLATE) for model in models):
-        combined[LACKS_TEMPLATE] = True
+    for key in (LACKS_TEMPLATE, REMOTE):
+        if any(model.get(key) for model in models):
+            combined[key] = True
     return combined
 
 

@@ -138,6 +138,10 @@ def test_over_several_benchmarks_peaks_are_maxima_and_the_rest_are_ratios_of_sum
         (measured(1, "https://models.example/v1"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
         (measured(1, "http://localhost:1/v1#m, http://localhost:2/v1#m"), {"peak_memory_gb"}),
         (measured(1, "http://[::1]#m, http://b.example#m"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
+        (
+            changed(measured(1), run={"model": {"size_bytes": 1, "source": "http://localhost/v1", "remote": True}}),
+            {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"},
+        ),
         (measured(1, "http://[broken"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
         (
             changed(measured(1), run={"halo_forge": "2.0"}),

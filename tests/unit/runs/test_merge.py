@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import threading
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -138,6 +139,19 @@ def test_the_machines_of_all_shards_are_recorded(monkeypatch: pytest.MonkeyPatch
         assert (settings["model"]["devices"], settings["model"]["omitted_settings"]) == ([cpu, gpu], ["seed"])
     assert "setting_refused" in [caveat.kind for caveat in result.caveats]
     assert read_json("all.run.json")["model"]["load_time"] == 3
+
+
+def test_a_remote_server_of_any_session_or_shard_is_recorded(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = FakeEngine().install(monkeypatch)
+
+    def is_remote_after(host: str, shard: int) -> object:
+        engine.info = replace(engine.info, source=f"http://{host}:8000/v1#m")
+        return run(shard=f"{shard}/2", output=PARTS[shard - 1])[0].setting("model", "remote")
+
+    assert is_remote_after("localhost", 1) is None
+    assert is_remote_after("models.example", 2) is True
+    assert is_remote_after("localhost", 2) is True
+    assert merged().setting("model", "remote") is True
 
 
 def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: pytest.MonkeyPatch) -> None:

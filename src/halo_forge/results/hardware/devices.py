@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 from halo_forge.results.hardware.session import (
     DeviceKind,
@@ -27,6 +28,16 @@ J_PER_WH = 3600.0
 MIN_COVERAGE = 0.99  # the share of the time that has to be measured for a figure to be reported
 MAX_POINTS = 120  # points per chart; a run with more sessions gets one point per session
 _DIGITS = 3
+_LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1", "0.0.0.0", "::")  # servers such as vLLM print the last two
+
+
+def is_remote(source: str) -> bool:
+    """Whether a model's source names a server on another machine, whose hardware is not measured."""
+    urls = [url for url in source.split(", ") if url.startswith(("http://", "https://"))]  # there may be several
+    try:
+        return any(urlsplit(url).hostname not in _LOCAL_HOSTS for url in urls)
+    except ValueError:
+        return True
 
 
 def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
