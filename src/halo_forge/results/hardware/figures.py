@@ -6,6 +6,7 @@ why there is none; `MissingReasons.record` tells the two apart.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -37,13 +38,12 @@ class SessionSpan:
     """A session, or the part of it between two Unix times."""
 
     session: Session
-    within: tuple[float, float] | None = None
+    within: tuple[float, float] = (-math.inf, math.inf)
 
     def periods(self) -> Iterator[tuple[Slice, float]]:
         """Yield each time slice that overlaps this part of a session, with the fraction of it that is inside."""
         for period in self.session.slices:
-            weight = 1.0 if self.within is None else period.part_within(*self.within)
-            if weight > 0:
+            if (weight := period.part_within(*self.within)) > 0:
                 yield period, weight
 
     @property
