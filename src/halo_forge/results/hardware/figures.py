@@ -102,7 +102,7 @@ class _Scope:
 
     def energy_wh(self, kind: DeviceKind) -> float | str:
         energy_j = sum(usage.energy_j * weight for usages, weight in self._usages(kind) for usage in usages)
-        return self._why_unknown(kind, "energy_j") or energy_j / J_PER_WH
+        return self._why_unknown(kind, "energy_j") or (energy_j / J_PER_WH if self.parts else _TOO_SHORT)
 
     def gpu_peak(self, attribute: str, aggregate: Callable[[Sequence[DeviceUsage]], float | None]) -> float | str:
         peak = max_known(*(aggregate(usages) for usages, _ in self._usages(DeviceKind.GPU)))
@@ -117,7 +117,7 @@ class _Scope:
     def cpu_busy_pct(self) -> float | str:
         busy_s = sum(period.busy_s * weight for period, weight in self._periods())
         total_s = sum(period.total_s * weight for period, weight in self._periods())
-        return self._why_host_is_unknown() or (_pct(busy_s, total_s) if total_s else _TOO_SHORT)
+        return self._why_host_is_unknown() or _pct(busy_s, total_s)
 
     def host_peak_gb(self, attribute: str) -> float | str:
         peak = max_known(*(getattr(period, attribute) for period, _ in self._periods()))
@@ -140,7 +140,7 @@ class _Scope:
             known_s, device = min(known, default=(0.0, None))
             gaps.append((part.seconds - known_s, part, device))
         if sum(unknown_s for unknown_s, _, _ in gaps) <= self.allowed_unknown_s:
-            return None if self.parts else _TOO_SHORT
+            return None
 
         _, part, device = max(gaps, key=lambda gap: gap[0])
         prefix = "" if len(self.parts) == 1 else f"session {part.session.number}: "
@@ -161,8 +161,8 @@ class _Scope:
         return next((fault for part in self.parts for fault in part.session.faults), _TOO_SHORT)
 
 
-def _pct(part: float, whole: float) -> float:
-    return min(100.0, max(0.0, 100 * part / whole))  # rounding may push the sum slightly above the whole
+def _pct(part: float, whole: float) -> float | str:
+    return min(100.0, max(0.0, 100 * part / whole)) if whole else _TOO_SHORT  # rounding may push it above 100
 
 
 def summarize_hardware(
