@@ -87,19 +87,19 @@ def smi_at(amdsmi: Any, address: str) -> Smi | None:
     return None
 
 
-def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = find_smi) -> Sequence[Device]:
-    """The AMD GPUs in the sysfs at `sys`. `smi_of` returns the amdsmi handle of the GPU at a PCI address."""
-    cards = [card for card in sorted(sys.glob("class/drm/card*")) if "-" not in card.name]  # card0-DP-1 is a port
+def amd_gpus(sysfs: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = find_smi) -> Sequence[Device]:
+    """The AMD GPUs under `sysfs`. `smi_of` returns the amdsmi handle of the GPU at a PCI address."""
+    cards = [card for card in sorted(sysfs.glob("class/drm/card*")) if "-" not in card.name]  # card0-DP-1 is a port
     devices = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
     if not devices:
         raise NoDevices("no GPU of the driver amdgpu in /sys/class/drm")
-    return [AmdGpu(device, sys, smi_of) for device in devices]
+    return [AmdGpu(device, sysfs, smi_of) for device in devices]
 
 
 class AmdGpu:
     """The GPU whose sysfs directory is `device`. There, power is in microwatts and temperature in millidegrees."""
 
-    def __init__(self, device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> None:
+    def __init__(self, device: Path, sysfs: Path, smi_of: Callable[[str], Smi | None]) -> None:
         address = device.resolve().name
         self.info = DeviceInfo(
             kind=DeviceKind.GPU,
@@ -110,10 +110,10 @@ class AmdGpu:
             in_package=_is_in_package(device),
         )
         self.device = device
-        self.sys = sys
+        self.sysfs = sysfs
         self.power = _first_match(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
         self.temperature = _first_match(device, "hwmon/hwmon*/temp1_input")
-        self.kfd_id = _kfd_id(device, sys)  # kfd is the ROCm part of the driver
+        self.kfd_id = _kfd_id(device, sysfs)  # kfd is the ROCm part of the driver
         self.smi = smi_of(address)
 
     def read(self) -> Reading:
@@ -141,7 +141,7 @@ class AmdGpu:
         )
 
     def _pids(self) -> frozenset[int]:
-        files = self.sys.glob(f"class/kfd/kfd/proc/*/vram_{self.kfd_id}")  # each process has one for every GPU
+        files = self.sysfs.glob(f"class/kfd/kfd/proc/*/vram_{self.kfd_id}")  # each process has one for every GPU
         return frozenset(int(file.parent.name) for file in files if self._is_used(file))
 
     def _is_used(self, vram: Path) -> bool:
@@ -163,11 +163,11 @@ def _is_in_package(device: Path) -> bool:
         return False
 
 
-def _kfd_id(device: Path, sys: Path) -> str:
+def _kfd_id(device: Path, sysfs: Path) -> str:
     """The GPU's id in kfd, or "". Its node there has the number of its render device: 128 for ``renderD128``."""
     for render in device.glob("drm/renderD*"):
         line = f"drm_render_minor {render.name.removeprefix('renderD')}"
-        for node in sys.glob("class/kfd/kfd/topology/nodes/*"):
+        for node in sysfs.glob("class/kfd/kfd/topology/nodes/*"):
             if line in read_sysfs(node / "properties").splitlines():
                 return read_sysfs(node / "gpu_id")
     return ""
