@@ -188,10 +188,8 @@ def summarize_hardware(
     else:
         total = compute_figures(parts, reasons, missed_s=gap)
         energy_wh = reasons.record(_all_energy_wh(sessions, total, reasons), "energy_wh")
-    phases = {
-        name: _phase(name, sessions, phase_spans, gap, reasons)
-        for name, phase_spans in (("generation", spans.generation), ("verification", spans.judging))
-    }
+    spans_by_phase = {"generation": spans.generation, "verification": spans.judging}
+    phases = {name: _phase(name, sessions, times, gap, reasons) for name, times in spans_by_phase.items()}
     wh_per_solved: float | str = "energy_wh is not known"
     tokens_per_wh: float | str = wh_per_solved
     if energy_wh is not None:
