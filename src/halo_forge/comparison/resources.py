@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from urllib.parse import urlsplit
 
+from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from halo_forge.types.plan import total
-
-_LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1", "0.0.0.0", "::")  # servers such as vLLM print the last two
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +81,7 @@ def _size(results: Sequence[Result]) -> float | None:
 
 def _memory(results: Sequence[Result]) -> float | None:
     """The runs' peak memory. It is unknown for a server or a Python function, whose process is not measured."""
-    if any(_server_hosts(result) or result.setting("model", "engine") == "function" for result in results):
+    if any("://" in _source(result) or result.setting("model", "engine") == "function" for result in results):
         return None
     return _largest(r.hardware.peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
 
@@ -95,9 +93,12 @@ def _gpu_memory(results: Sequence[Result]) -> float | None:
 def _speed(results: Sequence[Result]) -> float | None:
     if len(results) == 1:
         return results[0].tokens.per_second
-    tokens = [result.tokens for result in results]
-    seconds = (t.completion / t.per_second if t.completion is not None and t.per_second else None for t in tokens)
-    return _ratio((t.completion for t in tokens), seconds)
+    return _ratio((r.tokens.completion for r in results), map(_generation_s, results))
+
+
+def _generation_s(result: Result) -> float | None:
+    count, speed = result.tokens.completion, result.tokens.per_second
+    return count / speed if count and speed else result.timing.generation_time
 
 
 def _energy(results: Sequence[Result]) -> float | None:
@@ -118,17 +119,13 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
 
 
 def _ran_locally(result: Result) -> bool:
-    """Whether the samples came from the run's own process or from `_LOCAL_HOSTS`, so that the model was measured."""
+    """Whether all samples came from a model on the run's own machine, so that the model was measured."""
     is_from_sample_file = "halo_forge" in result.run and "sampling" not in result.run
-    return not is_from_sample_file and all(host in _LOCAL_HOSTS for host in _server_hosts(result))
+    return not (is_from_sample_file or result.setting("model", "remote") or is_remote(_source(result)))
 
 
-def _server_hosts(result: Result) -> Sequence[str | None]:
-    sources = str(result.setting("model", "source")).split(", ")  # several servers may have shared the samples
-    try:
-        return [urlsplit(source).hostname for source in sources if source.startswith(("http://", "https://"))]
-    except ValueError:
-        return sources
+def _source(result: Result) -> str:
+    return str(result.setting("model", "source"))
 
 
 def _largest(values: Iterable[float | None]) -> float | None:
@@ -138,7 +135,9 @@ def _largest(values: Iterable[float | None]) -> float | None:
 
 def _ratio(dividends: Iterable[float | None], divisors: Iterable[float | None]) -> float | None:
     numerator, denominator = total(dividends), total(divisors)
-    return numerator / denominator if numerator is not None and denominator else None
+    if numerator is None or not denominator:
+        return None
+    return float(f"{numerator / denominator:.12g}")  # equal ratios may differ by rounding errors
 
 
 RESOURCES = (

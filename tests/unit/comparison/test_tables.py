@@ -140,6 +140,10 @@ def test_over_several_benchmarks_peaks_are_maxima_and_the_rest_are_ratios_of_sum
         (measured(1, "https://models.example/v1"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
         (measured(1, "http://localhost:1/v1#m, http://localhost:2/v1#m"), {"peak_memory_gb"}),
         (measured(1, "http://[::1]#m, http://b.example#m"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
+        (
+            changed(measured(1), run={"model": {"size_bytes": 1, "source": "http://localhost/v1", "remote": True}}),
+            {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"},
+        ),
         (measured(1, "http://[broken"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
         (
             changed(measured(1), run={"halo_forge": "2.0"}),
@@ -188,6 +192,7 @@ def test_a_notebook_shows_the_markdown_report() -> None:
     assert board._repr_markdown_() == table_formats.to_markdown(board)
 
 
+<<<<<<< HEAD
 def test_samples_of_different_models_share_no_row_though_their_files_have_one_name(tmp_path: Path) -> None:
     for file, model in (("x/1", "a"), ("x/2", "b"), ("y/1", "b"), ("y/2", "a")):
         write_result(
@@ -224,3 +229,18 @@ def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
     (tmp_path / "second" / COMPLETE_CELLS_FILE).touch()
     of_second_suite = on("c", "x", "p", f"{tmp_path}/second/slow/c.json")
     assert list(as_grid([*results, of_second_suite]) or ()) == [*cells, ("c", "slow")]
+=======
+def test_a_rounding_error_in_the_cost_puts_no_model_on_the_front() -> None:
+    def priced(solved: int, total: float) -> tuple[Estimate, list[Result]]:
+        cost = {"price_in": 1, "price_out": 1, "total": total}
+        return Estimate(solved / 30, None, None, 0, 0), [cell("a", "x", solved, cost=cost)]
+
+    (trade_off,) = trade_offs({"weak": priced(1, 0.1), "strong": priced(3, 0.1 * 3)})
+    assert [name for name, point in trade_off.points.items() if point.unbeaten] == ["strong"]
+    assert not trade_off.amounts_differ
+
+
+def test_a_benchmark_without_tokens_counts_for_the_speed() -> None:
+    silent = cell("a", "y", 0, tokens={"completion": 0, "per_second": 0}, timing={"generation_time": 4})
+    assert amounts(measured(1), silent)["tokens_per_second"] == 60 / (6 + 4)
+>>>>>>> b2

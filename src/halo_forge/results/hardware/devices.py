@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 from halo_forge.results.hardware.session import (
     DeviceKind,
@@ -27,6 +28,16 @@ J_PER_WH = 3600.0
 MIN_COVERAGE = 0.99  # the share of the time that has to be measured for a figure to be reported
 MAX_POINTS = 120  # points per chart; a run with more sessions gets one point per session
 _DIGITS = 3
+_LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1", "0.0.0.0", "::")  # servers such as vLLM print the last two
+
+
+def is_remote(source: str) -> bool:
+    """Whether a model's source names a server on another machine, whose hardware is not measured."""
+    urls = [url for url in source.split(", ") if url.startswith(("http://", "https://"))]  # there may be several
+    try:
+        return any(urlsplit(url).hostname not in _LOCAL_HOSTS for url in urls)
+    except ValueError:
+        return True
 
 
 def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
@@ -103,15 +114,16 @@ def _device_summary(places: Sequence[tuple[Session, int]]) -> JSONObject:
 
 def session_notes(sessions: Sequence[Session]) -> tuple[str, ...]:
     """Notes on figures that cover more or less than the run itself, without repeats."""
-    return tuple(dict.fromkeys(line for session in sessions for line in _notes(session)))
+    part = "a part of this run" if any(log.ours for session in sessions for log in session.devices) else "this run"
+    return tuple(dict.fromkeys(line for session in sessions for line in _notes(session, part)))
 
 
-def _notes(session: Session) -> Iterator[str]:
+def _notes(session: Session, part: str) -> Iterator[str]:
     gpus = counted_devices(session, DeviceKind.GPU)
     logs = [session.devices[index] for index in gpus]
     if logs and not any(log.ours for log in logs):
         which, it = ("the machine's GPU", "it") if len(logs) == 1 else (f"all {len(logs)} GPUs of the machine", "them")
-        yield f"no process of this run was seen on a GPU: the GPU figures are those of {which}, whoever used {it}"
+        yield f"no process of {part} was seen on a GPU: the GPU figures are those of {which}, whoever used {it}"
     for log in logs:
         if log.info.in_package:
             yield f"{log.info.name} is integrated into a CPU: its power includes the CPU's; they are never added"
@@ -129,26 +141,26 @@ def _notes(session: Session) -> Iterator[str]:
         yield f"the machine slept for {asleep_s:.0f} s, or its clock was set forward; that time is in no figure"
 
 
-def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, float]]) -> str | None:
-    """A message that names the largest part of the run that was not measured; ``None`` if enough of the run was."""
+def coverage_gap(sessions: Sequence[Session], *phases: dict[int, tuple[float, float]]) -> float | str:
+    """The seconds of the phases that were not measured. If they are too many, a message that names the largest part."""
     work_s, missing_s = {}, {}  # by session
     for number in sorted({number for phase in phases for number in phase}):
         spans = [phase[number] for phase in phases if number in phase]
         start, end = min(first for first, _ in spans), max(last for _, last in spans)
-        slices = (period for session in sessions if session.number == number for period in session.slices)
-        work_s[number] = max(0.0, end - start)
-        missing_s[number] = work_s[number] - sum(max(0.0, min(one.end, end) - max(one.start, start)) for one in slices)
+        slices = [period for session in sessions if session.number == number for period in session.slices]
+        covered_s = sum(max(0.0, min(one.end, end) - max(one.start, start)) for one in slices)
+        missing_s[number] = max(0.0, end - start - covered_s)  # slices overlap if the clock was set back
+        awake_s = sum(one.seconds * one.part_within(start, end) for one in slices)
+        work_s[number] = missing_s[number] + awake_s
     if sum(missing_s.values()) <= (1 - MIN_COVERAGE) * sum(work_s.values()):
-        return None
+        return sum(missing_s.values())
 
     worst = max(missing_s, key=missing_s.__getitem__)
     completions = [session.complete for session in sessions if session.number == worst]
     if not completions:
         return f"session {worst} of this run was not measured"
-    why = "the run was killed, or measuring failed"
-    if all(completions):
-        why = "a driver took long to answer, or the clock was set"
-    return f"{round(missing_s[worst], 3)} of {round(work_s[worst], 3)} s of session {worst} were not measured; {why}"
+    gap = f"{round(missing_s[worst], 3)} of {round(work_s[worst], 3)} s of session {worst} were not measured"
+    return gap if all(completions) else f"{gap}; the run was killed, or measuring failed"
 
 
 def chart_columns(sessions: Sequence[Session]) -> dict[str, list[float | None] | None]:

@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 
 import psutil
 
+from halo_forge.results.hardware.devices import MIN_COVERAGE
 from halo_forge.results.hardware.probes import amd_gpus, cpu_packages, nvidia_gpus
 from halo_forge.results.hardware.session import (
     MAX_SLICES,
@@ -52,7 +53,7 @@ _TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
 _COUNTER_LAG_S = 1.0  # an energy counter may update only this often
 _MAX_GAP_S = 30.0  # power and load are not interpolated between readings that are further apart
 _MAX_FOREIGN_PIDS = 8
-_STALLED = "its energy counter stands still"
+_TOO_FAR_APART = "its readings were too far apart"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +122,7 @@ class _Sampler:
     store_at: float = 0.0
 
     def run(self) -> None:
+        deadline = time.monotonic() + _TIMEOUT_S  # then the run starts without waiting for the first reading
         try:
             collector = self.find_devices()
             collector.collect(time.time(), time.monotonic())
@@ -135,7 +137,8 @@ class _Sampler:
                 if time.monotonic() >= self.store_at:
                     self._store(collector, started, complete=False)
             collector.collect(time.time(), time.monotonic())
-            self._store(collector, started, complete=True)
+            now = time.monotonic()
+            self._store(collector, started, complete=now - started >= MIN_COVERAGE * (now - deadline))
         except Exception as error:  # measuring never stops the run
             _log.warning("hardware measurement has stopped: %s", describe_error(error))
             _log.debug("measuring failed", exc_info=True)
@@ -289,7 +292,7 @@ def _usage(log: DeviceLog, before: Reading, now: Reading, seconds: float) -> Dev
     energy_j = _energy_between(log, before, now, seconds)
     busy = [reading.busy_pct for reading in (before, now) if reading.busy_pct is not None]
     if busy and seconds > _MAX_GAP_S:  # this process was suspended, or a driver hung
-        log.faults["busy_pct"] = log.faults["power_w"] = "its readings were too far apart"
+        log.faults["busy_pct"] = _TOO_FAR_APART
         busy = []
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,
@@ -308,17 +311,20 @@ def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: floa
     was reloaded), the power is interpolated linearly between the readings. `seconds` is the time between them, on a
     clock that stops while the machine sleeps.
     """
-    counter_j = _counter_increase(before, now, seconds, log.info.wraps_at_j)
+    # A stalled counter may catch up, with energy that was already calculated from the power.
+    counter_j = None if log.counter_replaced else _counter_increase(before, now, seconds, log.info.wraps_at_j)
     # Every device that is on draws some power, so a counter that stands still is broken, as in some virtual machines.
-    if counter_j == 0 and (seconds >= _COUNTER_LAG_S or not log.counted):
-        log.faults["energy_j"] = _STALLED
+    is_stalled = counter_j == 0 and (seconds >= _COUNTER_LAG_S or not log.counted)
+    if is_stalled:
+        log.faults["energy_j"] = "its energy counter stands still"
         counter_j = None
 
     powers = [power_w for power_w in (before.power_w, now.power_w) if power_w is not None and 0 <= power_w <= MAX_W]
-    if powers and log.faults.get("energy_j") == _STALLED:
-        counter_j = None  # it may catch up, with energy that was already calculated from the power
     if not counter_j and len(powers) == 2 and seconds <= _MAX_GAP_S:
+        log.counter_replaced |= is_stalled
         return sum(powers) / 2 * seconds
+    if counter_j is None and seconds > _MAX_GAP_S:
+        log.faults["power_w"] = _TOO_FAR_APART
     log.counted |= counter_j is not None
     return counter_j
 

@@ -18,6 +18,8 @@ from halo_forge.types import JSONObject
 N = TypeVar("N", int, float)
 T = TypeVar("T")
 _Finite = Annotated[float, msgspec.Meta(gt=-1e18, lt=1e18)]  # excludes infinities and NaN
+_Amount = Annotated[float, msgspec.Meta(ge=0, lt=1e18)]
+_Bytes = Annotated[int, msgspec.Meta(ge=0)]
 
 MAX_W = 3_000.0  # per device; a counter that implies more was reset
 MAX_SLICES = 512  # per session; beyond that, slices are merged in pairs
@@ -32,11 +34,11 @@ class DeviceUsage(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
         busy_s: busy seconds out of `load_known_s`, the seconds for which the load is known.
     """
 
-    energy_j: _Finite
-    known_s: _Finite
-    memory_bytes: int | None
-    busy_s: _Finite
-    load_known_s: _Finite
+    energy_j: _Amount
+    known_s: _Amount
+    memory_bytes: _Bytes | None
+    busy_s: _Amount
+    load_known_s: _Amount
     temperature_c: _Finite | None
 
 
@@ -54,12 +56,12 @@ class Slice(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
     start: _Finite
     end: _Finite
-    seconds: _Finite
+    seconds: _Amount
     devices: tuple[DeviceUsage, ...]
-    memory_bytes: int | None
-    system_bytes: int | None
-    busy_s: _Finite
-    total_s: _Finite
+    memory_bytes: _Bytes | None
+    system_bytes: _Bytes | None
+    busy_s: _Finite  # earlier versions stored negative values when the kernel's iowait counter jumped
+    total_s: _Amount
 
     def part_within(self, start: float, end: float) -> float:
         """The fraction of this slice, 0 to 1, that lies between two Unix times."""
@@ -117,6 +119,7 @@ class DeviceLog:
 
     Attributes:
         counted: whether its energy counter was used at least once.
+        counter_replaced: whether its power has stood in for its stalled counter, which is ignored from then on.
         ours: whether a process of the run was observed on it.
         others: ids of observed processes that do not belong to the run.
         strangers: whether a process was observed whose owner is unknown, because it is in a different PID namespace.
@@ -126,6 +129,7 @@ class DeviceLog:
 
     info: DeviceInfo
     counted: bool = False
+    counter_replaced: bool = False
     ours: bool = False
     others: tuple[int, ...] = ()
     strangers: bool = False
@@ -138,7 +142,7 @@ class Session:
 
     Attributes:
         number: session number, as in the samples.
-        complete: whether measuring continued to the end. Otherwise the process was killed, or measuring failed.
+        complete: whether it was measured from start to end. Otherwise the process was killed, or measuring failed.
         slices: in order of time.
         missing: why there are no devices of a kind.
         faults: other errors, one line each.

@@ -154,6 +154,12 @@ def test_no_process_on_any_gpu() -> None:
     assert "all 2 GPUs of the machine, whoever used them" in found.notes[0]
 
 
+def test_the_note_on_unseen_processes_allows_for_other_shards() -> None:
+    seen, unseen = looked_at([steady("a", pids=ME)], range(3)), looked_at([steady("b")], range(3), 1)
+    assert hardware(unseen).notes[0].startswith("no process of this run was seen")
+    assert hardware(seen, unseen).notes[0].startswith("no process of a part of this run was seen")
+
+
 def test_sessions_add_up() -> None:
     first, second = (looked_at([steady()], range(101), number, BEGAN + 1000 * number) for number in (0, 1))
     spans = PhaseSpans(
@@ -320,6 +326,7 @@ def test_session_there_and_back() -> None:
     lambda data: data["slices"][0][3][0].__setitem__(0, float("nan")), lambda data: data.update(devices=None),
     lambda data: data["devices"][0]["info"].update(kind="tpu"), lambda data: data.update(missing=[]),
     lambda data: data["slices"][0].__setitem__(2, None), lambda data: data["slices"][0].append(1),
+    lambda data: data["slices"][0][3][0].__setitem__(0, -1), lambda data: data["slices"][0].__setitem__(4, -1),
 ])  # fmt: skip
 def test_damaged_session_is_refused(change: Any) -> None:
     data = json.loads(json.dumps(encode_session(looked_at([steady()], range(5)))))
@@ -359,3 +366,40 @@ def test_the_pause_before_a_session_is_no_part_of_its_unmeasured_time() -> None:
     gone = replace(looked_at([steady()], range(101)), complete=False)
     found = hardware(gone, spans=PhaseSpans({0: (BEGAN + 500, BEGAN + 520)}, {}))
     assert found.reasons["gpu_energy_wh"].startswith("20.0 of 20.0 s")
+
+
+@pytest.mark.parametrize("jump_s", [30_000, -60])
+def test_a_jump_of_the_clock_hides_no_unmeasured_session(jump_s: float) -> None:
+    collector = Collector([steady(looks=201)], quiet_host)
+    for second in range(201):
+        collector.collect(BEGAN + second + (jump_s if second > 100 else 0), second)
+    spans = PhaseSpans({0: (BEGAN, BEGAN + 200 + jump_s), 1: (BEGAN + 40_000, BEGAN + 40_050)}, {})
+    found = hardware(collector.session(0, complete=True), spans=spans)
+    assert found.reasons["energy_wh"] == "session 1 of this run was not measured"
+
+
+def test_a_phase_that_ends_before_it_starts_has_no_figures() -> None:
+    found = hardware(looked_at([steady()], range(101)), spans=PhaseSpans({0: (BEGAN + 50, BEGAN - 500)}, {}))
+    assert (found.gpu_energy_wh, found.phases["generation"]) == (pytest.approx(1), None)
+    assert found.reasons["phases.generation"] == "the clock was set back during this phase"
+
+
+def test_no_cause_is_guessed_for_an_unmeasured_session_that_has_the_number_of_a_stopped_one() -> None:
+    found = hardware(looked_at([steady()], range(3)), spans=PhaseSpans({0: (BEGAN + 500, BEGAN + 520)}, {}))
+    assert found.reasons["energy_wh"] == "20.0 of 20.0 s of session 0 were not measured"
+
+
+def test_negative_cpu_time_of_an_earlier_version_is_read() -> None:
+    data = json.loads(json.dumps(encode_session(looked_at([steady()], range(2)))))
+    data["slices"][0][-2:] = [-0.01, 4.0]
+    assert hardware(decode_session(data)).cpu_utilization_pct == 0
+
+
+def test_gaps_of_the_session_and_of_a_device_add_up() -> None:
+    readings = [Reading() if 500 <= i < 508 else Reading(energy_j=36.0 * i) for i in range(1001)]
+    killed = replace(looked_at([listed(readings)], range(1001)), complete=False)
+    assert hardware(killed).gpu_energy_wh is not None
+    found = hardware(killed, spans=PhaseSpans({0: (BEGAN, BEGAN + 1010)}, {}))
+    generation = found.phases["generation"]
+    assert generation is not None
+    assert (found.gpu_energy_wh, generation.gpu_energy_wh, found.peak_memory_gb) == (None, None, 1)

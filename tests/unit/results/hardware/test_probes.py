@@ -356,3 +356,20 @@ def test_a_missing_power_file_is_not_blamed_if_amdsmi_has_the_power(strix: Path)
     assert hardware is not None
     assert "too far apart" in hardware.reasons["gpu_energy_wh"]
     assert "power1" not in hardware.reasons["gpu_energy_wh"]
+
+
+def test_the_counter_of_an_older_amdsmi_is_read() -> None:
+    class Older(RecordedSmi):
+        def amdsmi_get_energy_count(self, handle: str) -> dict[str, Any]:
+            return {"power": 10_000_000, "counter_resolution": 15.3, "timestamp": 1}
+
+    assert Smi(Older({}), "handle").energy_j() == pytest.approx(153)
+
+
+def test_a_missing_call_does_not_hide_why_there_is_no_temperature() -> None:
+    recording, _ = Recording.of("two_gpus.jsonl")
+    recording.moments[0]["gpus"][0] |= {
+        "nvmlDeviceGetTemperature": {"error": "Not Supported"},
+        "nvmlDeviceGetTemperatureV": {"error": "Function Not Found"},
+    }
+    assert "Not Supported" in nvidia_gpus(recording)[0].read().faults["temperature_c"]
