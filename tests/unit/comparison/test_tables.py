@@ -192,7 +192,6 @@ def test_a_notebook_shows_the_markdown_report() -> None:
     assert board._repr_markdown_() == table_formats.to_markdown(board)
 
 
-<<<<<<< HEAD
 def test_samples_of_different_models_share_no_row_though_their_files_have_one_name(tmp_path: Path) -> None:
     for file, model in (("x/1", "a"), ("x/2", "b"), ("y/1", "b"), ("y/2", "a")):
         write_result(
@@ -229,7 +228,8 @@ def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
     (tmp_path / "second" / COMPLETE_CELLS_FILE).touch()
     of_second_suite = on("c", "x", "p", f"{tmp_path}/second/slow/c.json")
     assert list(as_grid([*results, of_second_suite]) or ()) == [*cells, ("c", "slow")]
-=======
+
+
 def test_a_rounding_error_in_the_cost_puts_no_model_on_the_front() -> None:
     def priced(solved: int, total: float) -> tuple[Estimate, list[Result]]:
         cost = {"price_in": 1, "price_out": 1, "total": total}
@@ -243,4 +243,3 @@ def test_a_rounding_error_in_the_cost_puts_no_model_on_the_front() -> None:
 def test_a_benchmark_without_tokens_counts_for_the_speed() -> None:
     silent = cell("a", "y", 0, tokens={"completion": 0, "per_second": 0}, timing={"generation_time": 4})
     assert amounts(measured(1), silent)["tokens_per_second"] == 60 / (6 + 4)
->>>>>>> b2
