@@ -38,6 +38,7 @@ def test_values_get_their_types(name: str, text: str, value: object) -> None:
         ("zzz", "2", "vLLM has no such option"),
         ("tensor_parallel_size", "two", "give a value of type int"),
         ("tensor_parallel_size", "true", "give a value of type int"),
+        ("tensor_parallel_size", "{{}}", "give a value of type int"),
         ("enforce_eager", "1", "give a value of type bool"),
         ("seed", "1", "--seed"),
         ("trust_remote_code", "true", "never run"),

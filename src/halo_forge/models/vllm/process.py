@@ -211,7 +211,7 @@ def _parse_option(name: str, text: str, types: Mapping[str, str]) -> Any:
 def _parse_literal(text: str) -> Any:
     with suppress(ValueError):
         return json.loads(text)
-    with suppress(ValueError, SyntaxError, MemoryError, RecursionError):
+    with suppress(ValueError, SyntaxError, TypeError, MemoryError, RecursionError):
         return ast.literal_eval(text)
     return text
 
