@@ -35,3 +35,12 @@ def test_a_draft_in_thinking_that_the_template_has_opened_is_never_the_end() -> 
 def test_a_stream_with_hidden_thinking_is_read_to_its_counts() -> None:
     found = answers(CODE, completion_tokens_details={"reasoning_tokens": 40})
     assert [(one.text, one.n_tokens, one.anomalies) for one in found] == [("".join(CODE), 50, None)] * 2
+
+
+def test_thinking_that_a_server_sends_twice_is_kept_once_in_a_closed_stream() -> None:
+    thought = delta(content="<think>Easy.</think>\n", reasoning_content="Easy.")
+    events = [delta(content=piece) for piece in (*CODE, "It", " adds.")]
+    with serving(lambda number, body: stream(thought, *events, delta("stop"))) as server:
+        (closed,) = ask(server, [ADD], count=1, stop_after_code=True)
+    assert closed.anomalies == (Anomaly.TOKENS_ESTIMATED,)
+    assert (closed.text, closed.reasoning) == ("<think>Easy.</think>\n" + "".join(CODE), None)

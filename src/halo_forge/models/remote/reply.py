@@ -116,26 +116,16 @@ class ReplyReader:
 
     def _early_stop_choice(self) -> Choice:
         """The answer of a stream that was closed. Its tokens are estimated unless the server has counted them."""
-        answer, received = self._deltas, self._received
-        text, reasoning = "".join(answer.text), "".join(answer.reasoning)
-        ids = received.answers[0].token_ids
-        usage = read_usage(received.usage) if received.usage else read_timings(self._timings)
+        ids = self._received.answers[0].token_ids
+        answer = replace(self._deltas, token_ids=ids, reason="stop")
+        usage = read_usage(self._received.usage) if self._received.usage else read_timings(self._timings)
         is_estimated = usage.completion is None and ids is None
         if usage.completion is None:
             # Most servers send an event for each token, but hosted services put several tokens in one event.
-            min_tokens = len((reasoning + text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
+            min_tokens = len("".join(answer.reasoning + answer.text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
             event_count = len(answer.text)
             usage = replace(usage, completion=max(event_count, min_tokens) if ids is None else len(ids))
-        return Choice(
-            text,
-            FinishReason.CODE,
-            usage,
-            None if ids is None else tuple(ids),
-            reasoning=reasoning if reasoning.strip() else None,
-            model=_clean_name(received.model),
-            provider=_clean_name(received.provider),
-            is_estimated=is_estimated,
-        )
+        return replace(self._build_choice(answer, usage), finish=FinishReason.CODE, is_estimated=is_estimated)
 
     def _build_choice(self, answer: PartialAnswer, usage: Usage) -> Choice:
         finish = _parse_finish_reason(answer.reason)
