@@ -258,26 +258,24 @@ class ServerClient:
                 raise failure(response, _json_object(raw), self._key)
             streamed = raw.lstrip().startswith((b"data:", b"event:"))  # a proxy has changed the content type
             if not streamed:
-                self._feed(response, reader, raw)
+                reader.feed(self._parse_event(response, raw, TransientError))
                 return reader.finish(streamed=False)
         async for raw in _events(response):
             if not attempt.is_streaming:
                 self._open_streams += 1
                 attempt.is_streaming = True
             attempt.active_at = self._last_event_at = time.monotonic()
-            self._feed(response, reader, raw, error_type=AnswerFailed)
+            reader.feed(self._parse_event(response, raw, AnswerFailed))
             if reader.is_done:  # the connection is closed with the response, which makes the server stop
                 break
         return reader.finish(streamed=True)
 
-    def _feed(
-        self, response: httpx.Response, reader: Reader[T], raw: bytes, error_type: type[TransientError] = TransientError
-    ) -> None:
+    def _parse_event(self, response: httpx.Response, raw: bytes, error_type: type[TransientError]) -> JSONObject:
         if (event := _json_object(raw)) is None:
             raise non_json_error(raw, self._key, error_type)
         if (error := reported_error(event)) is not None and not reports_loop(event):
             raise failure(response, error, self._key)
-        reader.feed(event)
+        return event
 
     def _new_client(self) -> httpx.AsyncClient:
         return httpx.AsyncClient(
