@@ -119,11 +119,13 @@ def lines_with(first_key: str, *other_keys: str) -> Evidence:
     start = f'{{"{first_key}": '.encode()
 
     def has_such_lines(path: Path) -> bool:
+        may_be_ours = True  # a power cut leaves zeros in the lines that it damages
         for number, raw in enumerate(itertools.islice(read_lines(path), _MAX_DAMAGED_LINES)):
             with suppress(ValueError):
                 return decode_line(raw).keys() >= {first_key, *other_keys}
             if not raw.endswith(b"\n"):  # the last line was cut off; the only one may lack a part of its key too
-                return raw.startswith(start) or (number == 0 and start.startswith(raw.rstrip(b"\0")))
+                return may_be_ours and (raw.startswith(start) or (number == 0 and start.startswith(raw.rstrip(b"\0"))))
+            may_be_ours &= b"\0" in raw
         return False
 
     return has_such_lines

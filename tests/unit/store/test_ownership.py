@@ -33,6 +33,7 @@ def ours(name: str, *, is_folder: bool = False) -> Output:
         (b'{"a": 1, "', True),
         (b'\0\0: 2}\n{"a": 1, "', True),
         (b"notes\n{", False),
+        (b'{"a": True}\n{"a": False}', False),
         (b'{"a": 1}', False),
         (b'{"a": 1}\n{"a": 1, "b": 2}\n', False),
         (b"notes", False),
