@@ -37,8 +37,8 @@ from halo_forge.report.tracking.base import TRACKERS
 SCRIPTED = "scripted:"  # the prefix of a --model that replays answers from a file
 _MAX_SHARDS = 100_000
 _AS_JSON = (bool, list, tuple, dict, type(None))  # engine options that `str` would write in Python's syntax
-# Words such as flex, none, 1h30m or openai/gpt-5 need no JSON quotes. Python's True, False and None are refused.
-_BARE_WORD = re.compile(r"none|(?!(?i:true|false|null|none|\d+e-?\d+)$)\d*[^\W\d][\w./:-]*")
+# Words such as flex, none, 1h30m or openai/gpt-5 need no JSON quotes. Python's True, None and 1_000 are refused.
+_BARE_WORD = re.compile(r"none|(?!(?i:true|false|null|none|\d+e-?\d+)$)(\d+(?!_))?[^\W\d][\w./:-]*")
 _RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
     **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),

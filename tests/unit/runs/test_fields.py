@@ -66,6 +66,10 @@ def test_request_fields_are_json_or_plain_words() -> None:
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
 
 
+def test_a_number_with_underscores_is_not_sent_as_a_word() -> None:
+    assert "no JSON" in refusal(fields.parse_request_fields, "a=1_000")
+
+
 def test_values_are_normalised() -> None:
     assert fields.parse_engine_options(["a=b=c", "d="]) == {"a": "b=c", "d": ""}
     assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": "p"}
