@@ -16,6 +16,7 @@ from decimal import Decimal
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, Self
+from uuid import UUID
 
 from pydantic import (
     AfterValidator,
@@ -167,6 +168,8 @@ def _as_json_value(value: Any) -> object:
         return value.total_seconds()
     if isinstance(value, Decimal):
         return float(value)
+    if isinstance(value, UUID):
+        return str(value)
     if isinstance(value, bytes):
         return value.decode(errors="surrogateescape")
     raise TypeError(f"it has a value of type {type(value).__name__}")

@@ -8,6 +8,7 @@ from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Annotated, Any
+from uuid import UUID
 
 import numpy as np
 import pandas as pd
@@ -39,6 +40,10 @@ def test_a_data_frame_may_have_every_type_of_a_parquet_file() -> None:
     row = {"a": b"x\xff", "b": Decimal("1.5"), "c": timedelta(seconds=2), "d": time(3)}
     frame = pa.Table.from_pylist([row]).to_pandas()
     assert fields.path_or_rows(frame) == ({"a": "x\udcff", "b": 1.5, "c": 2.0, "d": "03:00:00"},)
+
+
+def test_a_uuid_becomes_its_text() -> None:
+    assert fields.path_or_rows(pd.DataFrame({"id": [UUID(int=1)]})) == ({"id": str(UUID(int=1))},)
 
 
 def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
