@@ -98,7 +98,8 @@ def test_long_prompts_are_planned_only_if_they_fit(tmp_path: Path) -> None:
     setup = set_up(tmp_path)
     test = tuple(replace(problem, prompt_tokens=500 * n) for n, problem in enumerate(setup.parts.test, start=1))
     setup = replace(setup, parts=replace(setup.parts, test=test))
-    assert preview(setup, EnginePlan("auto", context=1200)).runs[0].problems == 2
+    planned = preview(setup, EnginePlan("auto", context=1200))
+    assert planned.runs[0].problems == planned.precision[0].problems == 2
     assert "baseline: no problem fits" in refusal(preview, setup, EnginePlan("auto", context=400))
 
 

@@ -147,7 +147,8 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
             for name in test.models:
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
 
-    return DryRun(tuple(run for run in phases() if run.problems), _precision(plan, paths, parts.test))
+    precision = _precision(plan, paths, _fitting("baseline", parts.test, student.context))
+    return DryRun(tuple(run for run in phases() if run.problems), precision)
 
 
 def _fitting(title: str, problems: Sequence[Problem], context: int | None) -> Sequence[Problem]:
