@@ -110,6 +110,11 @@ def test_problems_with_temperature_0_have_one_observation_each(tmp_path: Path) -
     assert precision.smallest_difference == smallest_difference(precision.problems, 1)
 
 
+def test_samples_of_the_likeliest_token_count_as_one(tmp_path: Path) -> None:
+    (precision,) = preview(set_up(tmp_path, greedy_test=False, top_k=1)).precision
+    assert precision.smallest_difference == smallest_difference(precision.problems, 1)
+
+
 def set_up_for(model: Path, root: Path, **options: Any) -> Setup:
     spec = FullSpec(model=model, output=root, **options)
     problems, source = execute._choose_problems(spec, ignore), find_model(str(model))

@@ -173,7 +173,7 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
     is_greedy = why_not_greedy(plan, paths) is None or all(problem.sampling.temperature == 0 for problem in test)
-    samples = (1 if is_greedy else plan.tested.samples) * (len(test) // concepts)
+    samples = (1 if is_greedy or plan.settings.top_k == 1 else plan.tested.samples) * (len(test) // concepts)
     return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
 
