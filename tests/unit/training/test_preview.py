@@ -315,6 +315,10 @@ def test_a_teachers_episodes_are_planned_with_their_cost_limit(tmp_path: Path) -
     assert run.episodes is not None
 
 
+def test_the_plan_does_not_guess_how_many_episodes_the_student_plays_at_once(tmp_path: Path) -> None:
+    assert all(run.episodes is None for run in preview(set_up(tmp_path, agent=True)).runs)
+
+
 def checked_problems(monkeypatch: pytest.MonkeyPatch, **options: Any) -> Any:
     """The problems of a dry run that tests with ``p.jsonl``, and trains on ``own/train.jsonl``."""
     monkeypatch.setattr(execute, "check_installed", lambda: None)

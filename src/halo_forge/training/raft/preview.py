@@ -119,10 +119,12 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         if is_kept and _is_sampled(output, plan, paths):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
+        run = with_unjudgeable_warning(with_typical_usage(run, workload), problems)
+        if title != _TEACHER_PHASE:  # how many episodes the student plays at once is known only when it is loaded
+            return run
         if agent is not None and run.generated < run.samples:
             run = replace(run, episodes=plan_episodes(spec, agent, None, run.samples - run.generated))
-        run = with_unjudgeable_warning(with_typical_usage(run, workload), problems)
-        return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
+        return replace(run, warnings=tuple(map(for_teacher, run.warnings)))
 
     def phases() -> Iterator[RunPlan]:
         shared = plan.settings.given()
