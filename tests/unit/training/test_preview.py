@@ -41,7 +41,7 @@ from unit.training.test_agent import instance
 def set_up(root: Path, **options: Any) -> Setup:
     spec = FullSpec(model="m", prompts="demo", train_prompts="demo-train", dev_share=0, cycles=1, **options)
     problems = execute._choose_problems(spec, ignore)
-    plan = execute._plan(spec, Path(), problems)
+    plan = execute._plan(spec, root / "no weights", problems)
     return Setup(spec, plan, find_model("smollm2-135m"), RunPaths(root), problems.parts, {}, None)
 
 
@@ -53,7 +53,7 @@ def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
 
 @pytest.fixture
 def without_weights(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: (False, EnginePlan("auto"), []))
+    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: ("auto", EnginePlan("auto"), []))
 
 
 @pytest.mark.usefixtures("without_weights")
@@ -142,6 +142,30 @@ def test_a_gguf_file_is_compared_with_the_stored_run_without_unpacking_it(tmp_pa
 def test_a_dry_run_knows_whether_a_gguf_file_chats(tmp_path: Path, option: dict[str, Any]) -> None:
     setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path, **option)
     assert "this model gets completion prompts" in refusal(dry_run_preview, setup)
+
+
+def test_a_dry_run_asks_the_teacher_in_the_style_of_a_gguf_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    styles: list[str] = []
+
+    def plan_engine(plan: Any, source: Any, settings: Any, problems: Any) -> Any:
+        styles.append(settings.prompt_style)
+        return EnginePlan("auto"), []
+
+    monkeypatch.setattr("halo_forge.training.raft.preview._plan_engine", plan_engine)
+    model = empty_gguf(tmp_path / "m.gguf")
+    dry_run_preview(set_up_for(model, tmp_path / "out", teacher=model))
+    assert styles == ["completion"]
+
+
+def test_a_dry_run_uses_an_unpacked_gguf_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path / "out")
+    monkeypatch.setattr("halo_forge.training.raft.preview.load_tokenizer", lambda *_: SimpleNamespace(style="chat"))
+    monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("transformers"))
+    monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(0, 1))
+    planned = dry_run_preview(replace(setup, plan=replace(setup.plan, base=tmp_path)))
+    assert (planned.runs[0].engine.name, planned.notes) == ("transformers", ())
 
 
 def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ import contextlib
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from statistics import fmean
 from typing import Any
@@ -194,16 +194,20 @@ def _plan_engine(
         return engine_plan(engine), []
 
 
-def _plan_student(setup: Setup) -> tuple[bool, EnginePlan, list[Download]]:
-    """Whether `Plan.base` has the weights already, and what `_plan_engine` returns."""
+def _plan_student(setup: Setup) -> tuple[PromptStyle, EnginePlan, list[Download]]:
+    """The student's prompt style as far as it is known, and what `_plan_engine` returns."""
     plan, source = setup.plan, setup.source
     if (download := missing_download(source)) is not None:
-        return False, EnginePlan(plan.settings.engine), [download]
-    if (file := gguf_file(source)) is not None:  # it is unpacked only when the run starts
+        return PromptStyle(plan.settings.prompt_style), EnginePlan(plan.settings.engine), [download]
+    if (file := gguf_file(source)) is not None and not plan.base.exists():  # only a real run unpacks it
         header = gguf.read_header(file)
-        _check_style(plan, GgufPrompts(file, header, LlamaOptions(), student_sampling(plan)).choice.style)
-        return False, EnginePlan(plan.settings.engine, context=header.context_length), []
-    return True, _checked_student(setup, partial(load_tokenizer, plan.base, student_sampling(plan))), []
+        style = GgufPrompts(file, header, LlamaOptions(), student_sampling(plan)).choice.style
+        _check_style(plan, style)
+        return style, EnginePlan(plan.settings.engine, context=header.context_length), []
+
+    tokenizer = cache(partial(load_tokenizer, plan.base, student_sampling(plan)))
+    engine = _checked_student(setup, tokenizer)
+    return tokenizer().style, engine, []
 
 
 def _checked_student(setup: Setup, tokenizer: Callable[[], PromptTokenizer]) -> EnginePlan:
@@ -228,10 +232,10 @@ def _check_style(plan: Plan, style: PromptStyle) -> None:
 def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRun:
     """The `preview` with engines and downloads, after the checks that need no loaded model."""
     plan, paths, parts = setup.plan, setup.paths, setup.parts
-    has_weights, student, downloads = _plan_student(setup)
+    style, student, downloads = _plan_student(setup)
+    has_weights = not downloads and plan.base.exists()
     teacher = _UNKNOWN_ENGINE
     if plan.teacher is not None and (setup.spec.fresh or not _is_sampled(paths.cycle(1).samples, plan, paths)):
-        style = load_tokenizer(plan.base, student_sampling(plan)).style if has_weights else plan.settings.prompt_style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
         with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
             teacher_source = find_model(plan.teacher.model, settings.engine)
