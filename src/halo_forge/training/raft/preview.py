@@ -82,7 +82,7 @@ class Setup:
     def checked_disk(self) -> DiskNeeds:
         """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
         plan, paths = self.plan, self.paths
-        trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+        trainings = paths.cycles(plan.cycles)
         finished = [] if self.spec.fresh else [training for training in trainings if is_complete(training.root)]
         if plan.control is not None:
             if finished == trainings and is_complete(paths.sham.root):  # it is trained again with any cycle
@@ -104,7 +104,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     if fresh and plan.greedy_test is None and not plan.settings.is_agent:  # the stored model may have thought
         plan = replace(plan, greedy_test=True)
-    cycles = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+    cycles = paths.cycles(plan.cycles)
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
@@ -242,9 +242,8 @@ def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRu
             teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
         downloads += missing
     setup.check_steps()
-    notes: tuple[str, ...] = (f"memory and disk space are not known until {setup.source.name} is here as safetensors",)
-    if has_weights:
-        notes = _training_notes(plan, parts, setup.checked_disk())
+    unknown = f"memory and disk space are not known until {setup.source.name} is here as safetensors"
+    notes = _training_notes(plan, parts, setup.checked_disk()) if has_weights else (unknown,)
     planned = preview(setup, student, teacher)
     first, *later = planned.runs
     return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later), notes=notes)
