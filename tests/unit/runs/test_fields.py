@@ -8,6 +8,7 @@ from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Annotated, Any
+from uuid import UUID
 
 import numpy as np
 import pandas as pd
@@ -41,6 +42,10 @@ def test_a_data_frame_may_have_every_type_of_a_parquet_file() -> None:
     assert fields.path_or_rows(frame) == ({"a": "x\udcff", "b": 1.5, "c": 2.0, "d": "03:00:00"},)
 
 
+def test_a_uuid_becomes_its_text() -> None:
+    assert fields.path_or_rows(pd.DataFrame({"id": [UUID(int=1)]})) == ({"id": str(UUID(int=1))},)
+
+
 def test_a_series_of_rows_loses_every_kind_of_empty_cell() -> None:
     rows = pd.Series([{"a": 1, "b": pd.NA, "c": np.float32("nan")}])
     assert fields.path_or_rows(rows) == ({"a": 1},)
@@ -64,6 +69,10 @@ def test_request_fields_are_json_or_plain_words() -> None:
     assert fields.parse_request_fields(["a=1h30m", "b=4o-mini", "c=1E-3"]) == {"a": "1h30m", "b": "4o-mini", "c": 0.001}
     assert fields.parse_request_fields('a = {"b": 1}') == {"a": {"b": 1}}
     assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
+
+
+def test_a_number_with_underscores_is_not_sent_as_a_word() -> None:
+    assert "no JSON" in refusal(fields.parse_request_fields, "a=1_000")
 
 
 def test_values_are_normalised() -> None:

@@ -41,7 +41,7 @@ from unit.training.test_agent import instance
 def set_up(root: Path, **options: Any) -> Setup:
     spec = FullSpec(model="m", prompts="demo", train_prompts="demo-train", dev_share=0, cycles=1, **options)
     problems = execute._choose_problems(spec, ignore)
-    plan = execute._plan(spec, Path(), problems)
+    plan = execute._plan(spec, root / "no weights", problems)
     return Setup(spec, plan, find_model("smollm2-135m"), RunPaths(root), problems.parts, {}, None)
 
 
@@ -53,7 +53,7 @@ def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
 
 @pytest.fixture
 def without_weights(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: (False, EnginePlan("auto"), []))
+    monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: ("auto", EnginePlan("auto"), []))
 
 
 @pytest.mark.usefixtures("without_weights")
@@ -98,7 +98,8 @@ def test_long_prompts_are_planned_only_if_they_fit(tmp_path: Path) -> None:
     setup = set_up(tmp_path)
     test = tuple(replace(problem, prompt_tokens=500 * n) for n, problem in enumerate(setup.parts.test, start=1))
     setup = replace(setup, parts=replace(setup.parts, test=test))
-    assert preview(setup, EnginePlan("auto", context=1200)).runs[0].problems == 2
+    planned = preview(setup, EnginePlan("auto", context=1200))
+    assert planned.runs[0].problems == planned.precision[0].problems == 2
     assert "baseline: no problem fits" in refusal(preview, setup, EnginePlan("auto", context=400))
 
 
@@ -106,6 +107,11 @@ def test_problems_with_temperature_0_have_one_observation_each(tmp_path: Path) -
     setup = set_up(tmp_path, greedy_test=False)
     test = tuple(replace(problem, sampling=SamplingOverrides(temperature=0)) for problem in setup.parts.test)
     (precision,) = preview(replace(setup, parts=replace(setup.parts, test=test))).precision
+    assert precision.smallest_difference == smallest_difference(precision.problems, 1)
+
+
+def test_samples_of_the_likeliest_token_count_as_one(tmp_path: Path) -> None:
+    (precision,) = preview(set_up(tmp_path, greedy_test=False, top_k=1)).precision
     assert precision.smallest_difference == smallest_difference(precision.problems, 1)
 
 
@@ -136,6 +142,30 @@ def test_a_gguf_file_is_compared_with_the_stored_run_without_unpacking_it(tmp_pa
 def test_a_dry_run_knows_whether_a_gguf_file_chats(tmp_path: Path, option: dict[str, Any]) -> None:
     setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path, **option)
     assert "this model gets completion prompts" in refusal(dry_run_preview, setup)
+
+
+def test_a_dry_run_asks_the_teacher_in_the_style_of_a_gguf_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    styles: list[str] = []
+
+    def plan_engine(plan: Any, source: Any, settings: Any, problems: Any) -> Any:
+        styles.append(settings.prompt_style)
+        return EnginePlan("auto"), []
+
+    monkeypatch.setattr("halo_forge.training.raft.preview._plan_engine", plan_engine)
+    model = empty_gguf(tmp_path / "m.gguf")
+    dry_run_preview(set_up_for(model, tmp_path / "out", teacher=model))
+    assert styles == ["completion"]
+
+
+def test_a_dry_run_uses_an_unpacked_gguf_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path / "out")
+    monkeypatch.setattr("halo_forge.training.raft.preview.load_tokenizer", lambda *_: SimpleNamespace(style="chat"))
+    monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("transformers"))
+    monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(0, 1))
+    planned = dry_run_preview(replace(setup, plan=replace(setup.plan, base=tmp_path)))
+    assert (planned.runs[0].engine.name, planned.notes) == ("transformers", ())
 
 
 def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -307,6 +337,10 @@ def test_a_teachers_episodes_are_planned_with_their_cost_limit(tmp_path: Path) -
     run = preview(set_up(tmp_path, agent_config=config, teacher="big", teacher_option=prices)).runs[1]
     assert run.cost == 0.5 * run.samples
     assert run.episodes is not None
+
+
+def test_the_plan_does_not_guess_how_many_episodes_the_student_plays_at_once(tmp_path: Path) -> None:
+    assert all(run.episodes is None for run in preview(set_up(tmp_path, agent=True)).runs)
 
 
 def checked_problems(monkeypatch: pytest.MonkeyPatch, **options: Any) -> Any:

@@ -9,7 +9,7 @@ import contextlib
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from statistics import fmean
 from typing import Any
@@ -82,7 +82,7 @@ class Setup:
     def checked_disk(self) -> DiskNeeds:
         """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
         plan, paths = self.plan, self.paths
-        trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+        trainings = paths.cycles(plan.cycles)
         finished = [] if self.spec.fresh else [training for training in trainings if is_complete(training.root)]
         if plan.control is not None:
             if finished == trainings and is_complete(paths.sham.root):  # it is trained again with any cycle
@@ -104,7 +104,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     if fresh and plan.greedy_test is None and not plan.settings.is_agent:  # the stored model may have thought
         plan = replace(plan, greedy_test=True)
-    cycles = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+    cycles = paths.cycles(plan.cycles)
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
@@ -119,10 +119,12 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         if is_kept and _is_sampled(output, plan, paths):  # a cycle may have needed fewer samples than its limit
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
+        run = with_unjudgeable_warning(with_typical_usage(run, workload), problems)
+        if title != _TEACHER_PHASE:  # how many episodes the student plays at once is known only when it is loaded
+            return run
         if agent is not None and run.generated < run.samples:
             run = replace(run, episodes=plan_episodes(spec, agent, None, run.samples - run.generated))
-        run = with_unjudgeable_warning(with_typical_usage(run, workload), problems)
-        return replace(run, warnings=tuple(map(for_teacher, run.warnings))) if title == _TEACHER_PHASE else run
+        return replace(run, warnings=tuple(map(for_teacher, run.warnings)))
 
     def phases() -> Iterator[RunPlan]:
         shared = plan.settings.given()
@@ -147,7 +149,8 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
             for name in test.models:
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
 
-    return DryRun(tuple(run for run in phases() if run.problems), _precision(plan, paths, parts.test))
+    precision = _precision(plan, paths, _fitting("baseline", parts.test, student.context))
+    return DryRun(tuple(run for run in phases() if run.problems), precision)
 
 
 def _fitting(title: str, problems: Sequence[Problem], context: int | None) -> Sequence[Problem]:
@@ -172,7 +175,7 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
     is_greedy = why_not_greedy(plan, paths) is None or all(problem.sampling.temperature == 0 for problem in test)
-    samples = (1 if is_greedy else plan.tested.samples) * (len(test) // concepts)
+    samples = (1 if is_greedy or plan.settings.top_k == 1 else plan.tested.samples) * (len(test) // concepts)
     return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
 
@@ -191,16 +194,20 @@ def _plan_engine(
         return engine_plan(engine), []
 
 
-def _plan_student(setup: Setup) -> tuple[bool, EnginePlan, list[Download]]:
-    """Whether `Plan.base` has the weights already, and what `_plan_engine` returns."""
+def _plan_student(setup: Setup) -> tuple[PromptStyle, EnginePlan, list[Download]]:
+    """The student's prompt style as far as it is known, and what `_plan_engine` returns."""
     plan, source = setup.plan, setup.source
     if (download := missing_download(source)) is not None:
-        return False, EnginePlan(plan.settings.engine), [download]
-    if (file := gguf_file(source)) is not None:  # it is unpacked only when the run starts
+        return PromptStyle(plan.settings.prompt_style), EnginePlan(plan.settings.engine), [download]
+    if (file := gguf_file(source)) is not None and not plan.base.exists():  # only a real run unpacks it
         header = gguf.read_header(file)
-        _check_style(plan, GgufPrompts(file, header, LlamaOptions(), student_sampling(plan)).choice.style)
-        return False, EnginePlan(plan.settings.engine, context=header.context_length), []
-    return True, _checked_student(setup, partial(load_tokenizer, plan.base, student_sampling(plan))), []
+        style = GgufPrompts(file, header, LlamaOptions(), student_sampling(plan)).choice.style
+        _check_style(plan, style)
+        return style, EnginePlan(plan.settings.engine, context=header.context_length), []
+
+    tokenizer = cache(partial(load_tokenizer, plan.base, student_sampling(plan)))
+    engine = _checked_student(setup, tokenizer)
+    return tokenizer().style, engine, []
 
 
 def _checked_student(setup: Setup, tokenizer: Callable[[], PromptTokenizer]) -> EnginePlan:
@@ -225,19 +232,18 @@ def _check_style(plan: Plan, style: PromptStyle) -> None:
 def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRun:
     """The `preview` with engines and downloads, after the checks that need no loaded model."""
     plan, paths, parts = setup.plan, setup.paths, setup.parts
-    has_weights, student, downloads = _plan_student(setup)
+    style, student, downloads = _plan_student(setup)
+    has_weights = not downloads and plan.base.exists()
     teacher = _UNKNOWN_ENGINE
     if plan.teacher is not None and (setup.spec.fresh or not _is_sampled(paths.cycle(1).samples, plan, paths)):
-        style = load_tokenizer(plan.base, student_sampling(plan)).style if has_weights else plan.settings.prompt_style
         settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
         with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
             teacher_source = find_model(plan.teacher.model, settings.engine)
             teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
         downloads += missing
     setup.check_steps()
-    notes: tuple[str, ...] = (f"memory and disk space are not known until {setup.source.name} is here as safetensors",)
-    if has_weights:
-        notes = _training_notes(plan, parts, setup.checked_disk())
+    unknown = f"memory and disk space are not known until {setup.source.name} is here as safetensors"
+    notes = _training_notes(plan, parts, setup.checked_disk()) if has_weights else (unknown,)
     planned = preview(setup, student, teacher)
     first, *later = planned.runs
     return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later), notes=notes)
