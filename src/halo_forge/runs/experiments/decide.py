@@ -59,7 +59,7 @@ from halo_forge.version import PROMPT_REVISION
 DECISION_FILE = "decision.json"
 _MIN_JUDGED_SHARE = 0.9  # the fraction of a look's samples that must have a verdict
 _MAX_NAME_BYTES = 255  # of a file or folder
-_MAX_STEM_BYTES = _MAX_NAME_BYTES - len(".generated.jsonl")  # the longest extension of a run's files
+_MAX_STEM_BYTES = _MAX_NAME_BYTES - len("-a.generated.jsonl.old-99")  # the most that is added to a model's name
 Contender = SampledModel | StoredResult
 _Entry = Result | RunSpec  # one of the two models as the user named it: a stored result, or a run to sample
 

@@ -921,11 +921,12 @@ def test_a_fresh_decision_that_stops_at_its_baseline_copies_no_earlier_run() -> 
     assert not any("results/" in note for note in events.notes)
 
 
-@pytest.mark.parametrize("length", [150, 300])
+@pytest.mark.parametrize("length", [150, 238, 300])
 def test_long_names_are_shortened_for_files(length: int) -> None:
     Path("results/decide-a-vs-b-p").mkdir(parents=True)
     plan = planned(BAD, SAME, model_name=["x" * length + "1", "x" * length + "2"])
     assert len({one.output for one in plan.runs}) == 2
+    assert all(len(f"{one.title}-a.generated.jsonl.old-1") <= 255 for one in plan.runs)
 
 
 def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyPatch) -> None:
