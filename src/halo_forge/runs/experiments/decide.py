@@ -348,7 +348,9 @@ def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
         raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")
 
 
-def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
+def _max_samples(
+    problems: Sequence[Problem], sides: Sequence[Contender], settings: DecideSettings, listener: Listener
+) -> int:
     limit = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
     for side in sides:
         if isinstance(side, StoredResult) and side.samples_each < limit:
@@ -360,7 +362,8 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     spec = next((side.spec for side in sides if isinstance(side, SampledModel) and not callable(side.spec.model)), None)
     if spec is not None and (solver := agent_solver(spec, ignore)) is not None:
         sampling = solver.sampling(sampling)  # --agent-config may set the temperature
-    return 1 if sampling.temperature == 0 else limit  # at 0, all samples would be the same
+    is_greedy = all(sampling.of(problem).temperature == 0 for problem in problems)
+    return 1 if is_greedy else limit  # all greedy samples would be the same
 
 
 def check_size(problem_set: ProblemSet, settings: DecideSettings) -> None:
@@ -381,7 +384,7 @@ def _checked_looks(
 ) -> tuple[Look, ...]:
     """Plan the looks. Raise if there are too few problems for any decision, and warn if too few to show equivalence."""
     question = Question.of(settings.require, settings.margin)
-    looks = plan_looks(len(problems), _max_samples(sides, settings, listener))
+    looks = plan_looks(len(problems), _max_samples(problems, sides, settings, listener))
     observations = len({problem.group or problem.id for problem in problems})
     samples = min(len(looks), 2)  # with 2, even a few groups are checked at the level of the last of several looks
     unit = "problem" if observations == len(problems) else "problem group"

@@ -45,6 +45,7 @@ from halo_forge.types.events import Event, Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
 from support.comparing import changed, result
+from support.rafting import asked
 from support.running import (
     NO_CODE,
     RIGHT,
@@ -425,7 +426,15 @@ def test_a_models_result_is_not_named_like_a_runs_record() -> None:
 
 def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
     choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
-    assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
+    problems, settings = asked("q"), (options(protocol="evalplus", **choice) for choice in choices)
+    assert [_max_samples(problems, [], one, Events()) for one in settings] == [1, 2, 1]
+
+
+@pytest.mark.parametrize(("own", "option", "samples"), [(0.8, 0, 2), (0, 0.7, 1)])
+def test_the_problems_own_temperature_decides_whether_samples_differ(own: float, option: float, samples: int) -> None:
+    write_problems(IDS, temperature=own)
+    design = _prepare([BAD, GOOD], "p.jsonl", options(temperature=option), Events(), threading.Event(), dry_run=True)
+    assert design.looks[-1].samples == samples
 
 
 @pytest.mark.parametrize(("settings", "samples"), [({}, 1), ({"temperature": 0.5}, 2), ({"sampling": "model"}, 2)])
