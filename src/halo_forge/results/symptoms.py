@@ -165,9 +165,7 @@ class Symptoms:
 
     def _add_failure(self, problem: Problem, sample: Sample, verdict: Verdict, fault: AnswerFault | None) -> None:
         """Count a failed sample under the first cause that explains it, if there is one."""
-        # A custom command exits with 1 after a crash too, which makes it a wrong answer.
-        may_have_crashed = verdict.outcome is Outcome.RUNTIME_ERROR or problem.custom is not None
-        may_need_package = may_have_crashed and may_lack_package(problem, verdict.detail)
+        may_need_package = _has_crashed(problem, verdict) and may_lack_package(problem, verdict.detail)
         is_compile_error = verdict.outcome is Outcome.COMPILE_ERROR
         if sample.finish_reason is FinishReason.CONTEXT:
             self.prompt_too_long.add(sample)
@@ -187,6 +185,13 @@ class Symptoms:
             self.no_main.add(sample)
         elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:
             self.csharp_errors.add(sample)
+
+
+def _has_crashed(problem: Problem, verdict: Verdict) -> bool:
+    """A crash in a custom command is a wrong answer. It counts only under $PYTHON, to which ``--python`` applies."""
+    uses_python = problem.custom is not None and "PYTHON" in problem.custom.command
+    has_exception = re.search(r"^(ModuleNotFound|Import)Error: ", verdict.detail, re.MULTILINE) is not None
+    return verdict.outcome is Outcome.RUNTIME_ERROR or (uses_python and has_exception)
 
 
 def may_lack_package(problem: Problem, error: str) -> bool:

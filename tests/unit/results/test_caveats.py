@@ -794,10 +794,13 @@ def test_shown_tests_do_not_mean_that_the_run_had_an_agent() -> None:
     assert "an agent can read" in result([judged(problem, 0)], [problem]).caveats[0].what
 
 
-def test_a_package_may_be_missing_under_a_custom_command() -> None:
-    problem = replace(PROBLEMS[0], cases=(), custom=CustomTest("$PYTHON solution.py"))
-    failed = judged(problem, 0, Outcome.WRONG_ANSWER, "ModuleNotFoundError: No module named 'numpy'")
-    assert kinds(result([failed], [problem])) == [("missing_package", 1, 1)]
+@pytest.mark.parametrize(
+    ("python", "prefix", "is_missing"), [("$PYTHON", "", True), ("python3", "", False), ("$PYTHON", "note: ", False)]
+)
+def test_a_package_may_be_missing_under_a_custom_command(python: str, prefix: str, is_missing: bool) -> None:
+    problem = replace(PROBLEMS[0], cases=(), custom=CustomTest(f"{python} solution.py"))
+    failed = judged(problem, 0, Outcome.WRONG_ANSWER, f"{prefix}ModuleNotFoundError: No module named 'numpy'")
+    assert kinds(result([failed], [problem])) == [("missing_package", 1, 1)] * is_missing
 
 
 @pytest.mark.parametrize(("asked", "answered"), [(Language.PYTHON, "csharp"), (Language.CSHARP, "python")])
