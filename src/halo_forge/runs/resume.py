@@ -38,7 +38,7 @@ from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
-from halo_forge.version import PROMPT_REVISION
+from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
 
@@ -196,7 +196,10 @@ class Resumption:
             changes = [f"other problems{advice}"]
         else:
             hashes = self._binding_hashes(files, hashes, requested["problems"])
-            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], ("prompts", "forms"))
+            # As in `SamplingSettings.treats_prompt_as_code`; an explicit mark is a part of the prompt's hash.
+            needs_explicit_mark = requested.get("protocol") or prompt_revision_of(requested) == FIRST_PROMPT_REVISION
+            kinds = ("prompts",) if needs_explicit_mark else ("prompts", "forms")
+            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], kinds)
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:

@@ -97,14 +97,22 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
 
 def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
     code_a, code_b = (replace(problem, prompt_seems_code=True) for problem in (A, B))
-    store_run(identity_of(problem_set(code_a, code_b)))
-    assert refusal(resumed, problem_set(A, B)) == other_run("prompt or sampling of 1 problem, such as 'a'")
-    stored = resumed(problem_set(code_a, B))[0].identity
-    assert stored == identity_of(problem_set(code_a, B))
+    revision = {"sampling": {"prompt_revision": 2}}
+    store_run(identity_of(problem_set(code_a, code_b), **revision))
+    assert refusal(resumed, problem_set(A, B), revision) == other_run("prompt or sampling of 1 problem, such as 'a'")
+    stored = resumed(problem_set(code_a, B), revision)[0].identity
+    assert stored == identity_of(problem_set(code_a, B), **revision)
 
     del stored["problems"]["forms"]  # as earlier versions wrote it
     write_lines("r.run.json", [stored])
-    assert list(resumed(problem_set(code_a, B))[0].judged_keys) == [("a", 0)]
+    assert list(resumed(problem_set(code_a, B), revision)[0].judged_keys) == [("a", 0)]
+
+
+@pytest.mark.parametrize(("revision", "protocol"), [(1, None), (2, {"name": "evalplus"})])
+def test_prompts_that_ignore_what_looks_like_code_stay_the_same(revision: int, protocol: JSONObject | None) -> None:
+    settings = {"sampling": {"prompt_revision": revision}, "protocol": protocol}
+    store_run(identity_of(problem_set(replace(A, prompt_seems_code=True)), **settings))
+    assert list(resumed(problem_set(A), settings)[0].judged_keys) == [("a", 0)]
 
 
 def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
