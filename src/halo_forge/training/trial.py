@@ -76,7 +76,8 @@ def _trial_folder(root: Path) -> Iterator[Path]:
 def most_examples(plan: Plan, problems: Sequence[Problem]) -> int:
     """How many answers the first cycle can keep. An episode counts once, even if it is learned in parts."""
     judgeable = [problem for problem in problems if problem.fault is None]
-    references = sum(p.solution is not None for p in judgeable) if plan.rules.references is References.ALL else 0
+    learnable = sum(problem.solution is not None and not problem.is_tree for problem in judgeable)
+    references = learnable if plan.rules.references is References.ALL else 0
     return len(judgeable) * min(plan.rules.per_problem, plan.drawn.samples) + references
 
 

@@ -22,6 +22,7 @@ from halo_forge.training.trial import check_enough_steps
 from halo_forge.types import FinishReason, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
 from halo_forge.types.events import Note
+from halo_forge.types.project import Project, Tree
 from support.rafting import ACCEPTED, WRONG, asked, candidate
 
 PLAN = Plan("m", Path("base"), "p", None, None, ("a",), (), (), (), (), 1, Sampling(4, 0.8), Sampling(2, 0.7))
@@ -126,7 +127,9 @@ def test_only_what_can_be_learned_counts_towards_enough_steps() -> None:
     solved, faulty = ([replace(one, solution="x", fault=fault) for one in unsolved] for fault in (None, "no tests"))
     with_references = replace(few, rules=SelectionRules(references=References.ALL))
     check_enough_steps(with_references, solved)
-    for plan, problems in ((few, solved), (with_references, unsolved), (with_references, unsolved + faulty)):
+    projects = [replace(one, project=Project(Tree(), editable=("a.py",), test="true")) for one in solved]
+    unlearnable = [(with_references, problems) for problems in (unsolved, unsolved + faulty, projects)]
+    for plan, problems in [(few, solved), *unlearnable]:
         with pytest.raises(UserError, match="even if every sample is right, 6 examples"):
             check_enough_steps(plan, problems)
     with pytest.raises(UserError, match="the sham learns no references: 6 examples"):
