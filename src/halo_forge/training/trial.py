@@ -83,9 +83,10 @@ def most_examples(plan: Plan, problems: Sequence[Problem]) -> int:
 
 def check_enough_steps(plan: Plan, problems: Sequence[Problem]) -> None:
     """Raise `UserError` if no selection of samples of these `problems` could be enough to train on."""
-    with convert_errors(TrainingError, to=lambda why: UserError(f"even if every sample is right, {why}")):
-        plan.training.planned_steps(most_examples(plan, problems), plan.processes)
-    if plan.control is not None:
-        each = min(plan.rules.per_problem, plan.drawn.samples) if plan.draws_in_rounds else plan.drawn.samples
-        with convert_errors(TrainingError, to=UserError, prefix="the sham learns no references"):
-            plan.training.planned_steps(each * sum(problem.fault is None for problem in problems), plan.processes)
+    examples, condition = most_examples(plan, problems), "even if every sample is right,"
+    each = min(plan.rules.per_problem, plan.drawn.samples) if plan.draws_in_rounds else plan.drawn.samples
+    for_sham = each * sum(problem.fault is None for problem in problems)
+    if plan.control is not None and for_sham < examples:  # the advice for fewer examples works for both
+        examples, condition = for_sham, "the sham learns no references:"
+    with convert_errors(TrainingError, to=lambda why: UserError(f"{condition} {why}")):
+        plan.training.planned_steps(examples, plan.processes)
