@@ -393,3 +393,10 @@ def test_a_teachers_answer_gets_the_header_that_the_template_writes(
 ) -> None:
     example = from_teacher(student(template), Problem("p", "q", Language.PYTHON), Sample("p", 0, "a"), 1)
     assert words.decode(example.answer[:-1]) == text
+
+
+def test_a_template_that_only_writes_prompts_takes_a_teachers_answer(words: Any) -> None:
+    words.chat_template = "{{ raise_exception('no') if messages[-1].role != 'user' else messages[-1].content }}"
+    student = PromptTokenizer(words, set(words.convert_tokens_to_ids(ENDS)), SamplingSettings(), "prompts only")
+    example = from_teacher(student, Problem("p", "q", Language.PYTHON), Sample("p", 0, "a"), 1)
+    assert words.decode(example.answer[:-1]) == "a"

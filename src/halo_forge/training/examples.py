@@ -19,6 +19,7 @@ from pathlib import Path
 from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.turn import without_special_tokens
+from halo_forge.errors import TemplateRefused
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.directories import resolve
@@ -111,7 +112,10 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
 def _answer_header(tokenizer: PromptTokenizer) -> str:
     """What the model has to write between its prompt and an answer without thinking, such as Muse's recipient."""
     prompt = tokenizer.render_messages(QUESTION, (), "a question")
-    answered = tokenizer.render_messages([*QUESTION, _ANSWER], (), "an answer", is_answered=True)
+    try:
+        answered = tokenizer.render_messages([*QUESTION, _ANSWER], (), "an answer", is_answered=True)
+    except TemplateRefused:  # it only writes prompts
+        return ""
     header = answered.rpartition(_ANSWER["content"])[0].removeprefix(prompt)
     return header if answered.startswith(prompt) and header.strip() and not thinking.thinks(header) else ""
 
