@@ -222,13 +222,11 @@ def select(
     finished_ids = _finished_problems(c for c in usable if reward(c.verdict) >= min_reward[c.sample.problem_id])
     solved_ids = solved_problems(candidates, rules)
     kept: list[TrainingCandidate] = []
-    dropped: Counter[Dropped] = Counter()
+    dropped = Counter({Dropped.NOT_JUDGED: len(candidates) - len(judged)})
     duplicates = DuplicateFilter(rules.per_problem)
-    for candidate in sorted(candidates, key=lambda c: (len(c.history), _length_key(c), random_key(c, rules.seed))):
+    for candidate in sorted(judged, key=lambda c: (len(c.history), _length_key(c), random_key(c, rules.seed))):
         problem_id = candidate.sample.problem_id
-        if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
-            dropped[Dropped.NOT_JUDGED] += 1
-        elif reward(candidate.verdict) < min_reward.get(problem_id, _ACCEPTED) or _is_failed_repair(candidate):
+        if reward(candidate.verdict) < min_reward.get(problem_id, _ACCEPTED) or _is_failed_repair(candidate):
             dropped[Dropped.NOT_GOOD_ENOUGH] += 1
         elif _is_cut_off(candidate, finished_ids):
             dropped[Dropped.CUT_OFF] += 1
