@@ -22,8 +22,7 @@ def plan_episodes(spec: RunSpec, agent: AgentSettings, lanes: int | None, episod
     """Plan the remaining `episodes`. `lanes` is how many conversations the engine runs in parallel, if it is known."""
     is_program = agent.program is not None
     default = _PROGRAMS_PER_WORKER * spec.worker_count if is_program else _DEFAULT_CONCURRENCY
-    requested = spec.concurrency or default
-    at_once = min(requested, episodes, lanes) if lanes else min(requested, episodes)
+    at_once = min(spec.concurrency or default, episodes, lanes or episodes)
     if spec.uses_ray and not is_program:
         return EpisodePlan(at_once, on_nodes=True)
     capacity = episode_capacity(spec.worker_count, PROGRAM_FOOTPRINT if is_program else SHELL_FOOTPRINT)
