@@ -876,7 +876,7 @@ def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
     output = place.cycle(1).samples
 
     def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
-        output.write_text('{"missing": 1}')
+        output.write_text(json.dumps({"total": 0, "missing": 1}, indent=2))
         listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)"))
         return Result(pass_at_k={1: 0.0}, missing=1)
 
