@@ -76,15 +76,17 @@ def _trial_folder(root: Path) -> Iterator[Path]:
 def most_examples(plan: Plan, problems: Sequence[Problem]) -> int:
     """How many answers the first cycle can keep. An episode counts once, even if it is learned in parts."""
     judgeable = [problem for problem in problems if problem.fault is None]
-    references = sum(p.solution is not None for p in judgeable) if plan.rules.references is References.ALL else 0
+    learnable = sum(problem.solution is not None and not problem.is_tree for problem in judgeable)
+    references = learnable if plan.rules.references is References.ALL else 0
     return len(judgeable) * min(plan.rules.per_problem, plan.drawn.samples) + references
 
 
 def check_enough_steps(plan: Plan, problems: Sequence[Problem]) -> None:
     """Raise `UserError` if no selection of samples of these `problems` could be enough to train on."""
-    with convert_errors(TrainingError, to=lambda why: UserError(f"even if every sample is right, {why}")):
-        plan.training.planned_steps(most_examples(plan, problems), plan.processes)
-    if plan.control is not None:
-        each = min(plan.rules.per_problem, plan.drawn.samples) if plan.draws_in_rounds else plan.drawn.samples
-        with convert_errors(TrainingError, to=UserError, prefix="the sham learns no references"):
-            plan.training.planned_steps(each * sum(problem.fault is None for problem in problems), plan.processes)
+    examples, condition = most_examples(plan, problems), "even if every sample is right,"
+    each = min(plan.rules.per_problem, plan.drawn.samples) if plan.draws_in_rounds else plan.drawn.samples
+    for_sham = each * sum(problem.fault is None for problem in problems)
+    if plan.control is not None and for_sham < examples:  # the advice for fewer examples works for both
+        examples, condition = for_sham, "the sham learns no references:"
+    with convert_errors(TrainingError, to=lambda why: UserError(f"{condition} {why}")):
+        plan.training.planned_steps(examples, plan.processes)

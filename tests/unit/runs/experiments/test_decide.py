@@ -45,6 +45,7 @@ from halo_forge.types.events import Event, Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
 from support.comparing import changed, result
+from support.rafting import asked
 from support.running import (
     NO_CODE,
     RIGHT,
@@ -425,7 +426,15 @@ def test_a_models_result_is_not_named_like_a_runs_record() -> None:
 
 def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
     choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
-    assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
+    problems, settings = asked("q"), (options(protocol="evalplus", **choice) for choice in choices)
+    assert [_max_samples(problems, [], one, Events()) for one in settings] == [1, 2, 1]
+
+
+@pytest.mark.parametrize(("own", "option", "samples"), [(0.8, 0, 2), (0, 0.7, 1)])
+def test_the_problems_own_temperature_decides_whether_samples_differ(own: float, option: float, samples: int) -> None:
+    write_problems(IDS, temperature=own)
+    design = _prepare([BAD, GOOD], "p.jsonl", options(temperature=option), Events(), threading.Event(), dry_run=True)
+    assert design.looks[-1].samples == samples
 
 
 @pytest.mark.parametrize(("settings", "samples"), [({}, 1), ({"temperature": 0.5}, 2), ({"sampling": "model"}, 2)])
@@ -921,11 +930,12 @@ def test_a_fresh_decision_that_stops_at_its_baseline_copies_no_earlier_run() -> 
     assert not any("results/" in note for note in events.notes)
 
 
-@pytest.mark.parametrize("length", [150, 300])
+@pytest.mark.parametrize("length", [150, 238, 300])
 def test_long_names_are_shortened_for_files(length: int) -> None:
     Path("results/decide-a-vs-b-p").mkdir(parents=True)
     plan = planned(BAD, SAME, model_name=["x" * length + "1", "x" * length + "2"])
     assert len({one.output for one in plan.runs}) == 2
+    assert all(len(f"{one.title}-a.generated.jsonl.old-1") <= 255 for one in plan.runs)
 
 
 def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyPatch) -> None:
