@@ -53,9 +53,10 @@ def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
                 break
         else:
             groups.append(group)
+    known = [(result, group) for group in groups for result in group]
     for result in unknown:
-        in_folder = (group for group in groups if _folder(result) in map(_folder, group))
-        namesakes = (group for group in groups if _file_name(result) in map(_file_name, group))
+        in_folder = (group for other, group in known if _folder(other) == _folder(result))
+        namesakes = (group for other, group in known if _file_name(other) == _file_name(result))
         next(chain(in_folder, namesakes, groups), []).append(result)
     return groups
 

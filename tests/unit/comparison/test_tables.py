@@ -212,6 +212,9 @@ def test_totals_without_a_set_join_the_benchmark_that_their_path_names(layout: s
     totals = on("paper", None, "", layout.format(model="paper", name="y"))
     assert list(as_grid([*results, totals]) or ()) == [("a", "x"), ("a", "y"), ("paper", "y")]
 
+    on_x = on("paper", None, "", layout.format(model="paper", name="x"))
+    assert list(as_grid([*results, on_x, totals]) or ())[2:] == [("paper", "x"), ("paper", "y")]
+
 
 def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
     cells = [(model, name) for model in "ab" for name in ("fast", "slow")]
