@@ -69,8 +69,8 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     If the same models ran on both sets, the sets count as separate, unless they both overlap and have the same name.
     """
     names = {_problem_set_name(first), _problem_set_name(second)}
-    a, b = first[0], second[0]
-    are_apart_in_suite = _folder(a) != _folder(b) and _suite_of(a) is not None and _suite_of(a) == _suite_of(b)
+    a, b = ({_suite_of(result): _folder(result) for result in group} for group in (first, second))
+    are_apart_in_suite = any(a[suite] != b[suite] for suite in (a.keys() & b.keys()) - {None})
     have_different_names = len(names - {None}) == 2 or are_apart_in_suite
     first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only

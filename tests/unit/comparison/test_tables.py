@@ -222,6 +222,7 @@ def test_a_suite_may_have_one_set_as_two_benchmarks(tmp_path: Path) -> None:
     assert as_grid(results) is None
     (tmp_path / COMPLETE_CELLS_FILE).touch()
     assert list(as_grid(results) or ()) == cells
+    assert len({name for _, name in as_grid([on("c", "x", "p"), *results]) or ()}) == 2
 
     (tmp_path / "second").mkdir()
     (tmp_path / "second" / COMPLETE_CELLS_FILE).touch()
