@@ -137,12 +137,12 @@ def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
 
 def _file_states(spec: RunSpec) -> list[tuple[str, int, int]]:
     """The path, size and modification time of a model's files. Hashing them is slow, so only the run does it."""
-    if callable(spec.model) or (path := find_model(str(spec.model), spec.engine).path) is None:
-        return []
-    paths = {*path.glob("**/*"), *(path.parent / name for name in part_names(path.name))}
-    with contextlib.suppress(ModelError):  # the run reports it
-        weights = resolve(path, fetch=lambda hub_id: Path(os.devnull))  # a base on the hub is not downloaded
-        paths.update(file for folder in weights.directories for file in folder.glob("*"))
-        paths.update(weights.config_files())  # the tokenizer may be in another folder
-    files = sorted(file for file in paths if file.is_file())
+    paths = {Path(os.path.expanduser(value)) for value in spec.engine_option.values()}  # such as a chat template
+    if not callable(spec.model) and (path := find_model(str(spec.model), spec.engine).path) is not None:
+        paths.update(path.glob("**/*"), map(path.parent.joinpath, part_names(path.name)))
+        with contextlib.suppress(ModelError):  # the run reports it
+            weights = resolve(path, fetch=lambda hub_id: Path(os.devnull))  # a base on the hub is not downloaded
+            paths.update(file for folder in weights.directories for file in folder.glob("*"))
+            paths.update(weights.config_files())  # the tokenizer may be in another folder
+    files = sorted(filter(os.path.isfile, paths))
     return [(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files]

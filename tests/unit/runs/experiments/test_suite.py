@@ -436,6 +436,14 @@ def test_weights_outside_of_the_named_path_are_watched(model: str, weights: str)
     assert _file_states(spec(model=model)) != before
 
 
+def test_a_chat_template_in_an_engine_option_is_watched() -> None:
+    with_template = spec(model="owner/model:Q4_K_M", engine_option={"chat_template": "t.jinja", "other": "x" * 999})
+    write_lines("t.jinja", [{}])
+    before = _file_states(with_template)
+    write_lines("t.jinja", [{"another": "template"}])
+    assert _file_states(with_template) != before
+
+
 def test_a_borrowed_tokenizer_is_watched_but_not_the_logs_beside_it() -> None:
     for file in ("run/checkpoint-5/config.json", "run/tokenizer_config.json"):
         write_lines(file, [{}])
