@@ -20,6 +20,7 @@ from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
+from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, open_judging
@@ -127,7 +128,8 @@ def _skipped_plan(source: FromModel, problems: ProblemSet, samples: int) -> RunP
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED + _DIGESTED_BY_CONTENT}
-    settings["model"] = os.path.normpath(str(spec.model).removeprefix("@"))  # the suite's folder may add "./"
+    # The path starts with the suite's folder, as the user has typed that.
+    settings["model"] = os.path.relpath(str(spec.model).removeprefix("@").removeprefix(SCRIPTED))
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
     labels = [(p.category, p.group, p.difficulty) for p in judging.problems.problems]  # not in a problem's hash
@@ -144,5 +146,5 @@ def _file_states(spec: RunSpec) -> list[tuple[str, int, int]]:
             weights = resolve(path, fetch=lambda hub_id: Path(os.devnull))  # a base on the hub is not downloaded
             paths.update(file for folder in weights.directories for file in folder.glob("*"))
             paths.update(weights.config_files())  # the tokenizer may be in another folder
-    files = sorted(filter(os.path.isfile, paths))
-    return [(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files]
+    files = filter(os.path.isfile, paths)
+    return sorted({(os.path.relpath(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files})

@@ -390,7 +390,8 @@ def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) 
         return check_in_child(CheckRequest(specs, 0.05, dry_run=False), ignore, threading.Event()).digests
 
     variants = {"seed": spec(seed=1), "limit": spec(limit=1), "k": spec(k=1), "function": spec(model=lambda chat: "")}
-    found = digests(plain=spec(), same=spec(fresh=True, output="x.json", prompts="./p.jsonl"), **variants)
+    same = spec(fresh=True, output="x.json", prompts="./p.jsonl", model=f"scripted:{Path.cwd()}/m.jsonl")
+    found = digests(plain=spec(), same=same, **variants)
     assert (found["plain"] == found["same"], len(set(found.values()))) == (True, 5)
     assert calls[0].specs["function"].model is str  # a lambda cannot be pickled
     write_answers(a=[RIGHT], b=[RIGHT])
