@@ -48,10 +48,10 @@ class AfterCodeTally:
             return
         if not (text_after_code := text[len(shortened) :]).strip():
             return
-        up_to_end, think_tokens = (sample.reasoning or "") + shortened, sample.think_tokens or 0
+        reasoning, think_tokens = sample.reasoning or "", sample.think_tokens or 0
         # If the thinking was counted separately, leave it out of both the count and the text.
-        counted = (strip_reasoning(shortened) or shortened) if think_tokens else up_to_end
-        if len(up_to_end) - len(counted) >= think_tokens:  # else a service hides it, and its streams are read whole
+        counted = (strip_reasoning(shortened) or shortened) if think_tokens else reasoning + shortened
+        if counted != shortened or len(reasoning) >= think_tokens:  # else it is hidden, and streams are read whole
             share = _estimate_tokens(text_after_code) / _estimate_tokens(counted + text_after_code)
             self._tokens += share * (sample.n_tokens - think_tokens)
         self._samples += 1
