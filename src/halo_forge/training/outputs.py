@@ -16,7 +16,7 @@ from halo_forge.training.job import FIGURES, JOB_FILE
 from halo_forge.training.plan import SPLITS, CyclePaths, RunPaths, phase_record
 
 _IS_FIGURES = document_with("examples", "steps", "sum_lr")
-_CYCLE_NAME = re.compile(r"cycle_\d+")
+_CYCLE_NAME = re.compile(r"cycle_[1-9]\d*")  # a cycle_0 would be the user's
 
 
 def training_outputs(paths: CyclePaths, *, exports: bool) -> list[Output]:

@@ -589,6 +589,7 @@ def test_a_users_cycle_0_is_no_deleted_model(tmp_path: Path) -> None:
     started.write_text("{}")
     claim(place, PLAN)
     assert started.exists()
+    assert place.cycle(0).root not in [output.path for output in raft_outputs(place, exports=False)]
 
 
 def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
