@@ -297,8 +297,8 @@ class _Reader:
 
     def _pair(self, prompt: str, completion: str) -> Encoded:
         completion = after_prompt(prompt, completion)
-        if is_blank(without_end(self.tokenizer, completion)):
-            raise UnusableRow("the answer has only an end token; leave the row out")
+        if _is_empty_answer(self.tokenizer, completion):
+            raise UnusableRow("the answer has only an end token or empty thinking; leave the row out")
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt):
@@ -379,6 +379,10 @@ def _raw_fingerprint(text: str) -> Fingerprint:
     return Fingerprint.of_text(_TEMPLATE_MARK.sub("\n\n", text))
 
 
+def _is_empty_answer(tokenizer: PromptTokenizer, text: str) -> bool:
+    return is_blank(without_empty_thinking(without_end(tokenizer, text)))
+
+
 def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord]) -> list[int]:
     answers = [position for position, message in enumerate(messages) if message.role == "assistant" and position > 0]
     if not answers:
@@ -388,7 +392,6 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord])
         raise UnusableRow("every message before the answer is empty; add a question, or leave the row out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
-        text = without_empty_thinking(without_end(tokenizer, messages[position].content))
-        if is_blank(text) and not messages[position].tool_calls:
+        if _is_empty_answer(tokenizer, messages[position].content) and not messages[position].tool_calls:
             raise UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

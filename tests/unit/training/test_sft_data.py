@@ -545,6 +545,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({**PAIR, "prompt": "[gMASK]<sop><|user|>q<|assistant|>"}, "a prompt is written in a chat template already"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": "<think>\n</think>"}]}, "'messages[1].content' is empty"),
         ({"prompt": "<think></think>", "completion": "<think></think>"}, "the answer has only an end token"),
+        ({**PAIR, "completion": "<think>\n</think>"}, "the answer has only an end token or empty thinking"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
