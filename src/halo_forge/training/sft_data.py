@@ -74,7 +74,6 @@ from halo_forge.types import JSONObject, PromptStyle, thinking
 _WANTED = "a JSONL file, or a data set of the hub"
 _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of the rows not marked as bad; more suggest a misread file, or one for another model
-_CHATML_END = re.compile(r"<\|im_end\|>\s*\Z")
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
     r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n|system\n)?"
 )
@@ -309,7 +308,7 @@ class _Reader:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
             asked, messages = chatml_messages(prompt), chatml_messages(prompt + completion)
             if asked and asked[-1]["role"] == "user" and len(messages) <= len(asked):  # the answer has no header
-                turns = continued(asked, [{"role": "assistant", "content": _CHATML_END.sub("", completion)}])
+                turns = continued(asked, chatml_messages(f"<|im_start|>assistant\n{completion}") or turns[1:])
             elif messages:
                 whole_in_prompt = [a for a, b in zip(asked, messages, strict=False) if a == b]
                 turns = continued(whole_in_prompt, messages)

@@ -239,6 +239,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"prompt": TURNS[:2], "completion": TURNS[1:3]}, [("[s:s][u:q]", "a|")]),
         ({"prompt": "<|im_start|>user\nq\n<|im_start|>assistant", "completion": "a"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>"}, [("[u:q]", "a|")]),
+        ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>\n<|endoftext|>"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "<br>"}, [("[u:q]", "<br>|")]),
         ({"text": chatml(TURNS[1], TURNS[2] | {"content": "'<|im_end|>'"})}, [("[u:q]", "'<|im_end|>'|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
