@@ -369,7 +369,8 @@ class _Reader:
                 turn["content"] = without_end(self.tokenizer, turn["content"])
         answers = _answer_positions(self.tokenizer, data.messages)
         encoded = encode_conversation(self.tokenizer, Conversation(messages, data.tools or (), answers, self.where))
-        prompts = (message.content for message in data.messages if message.role in ("system", "user"))
+        seen = data.messages[: max(answers, default=0)]  # later messages are in no example
+        prompts = (message.content for message in seen if message.role in ("system", "user"))
         return replace(encoded, fingerprints=[Fingerprint.of_text(text) for text in prompts if not is_blank(text)])
 
 

@@ -814,6 +814,11 @@ def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: C
     assert data.notes == ["note: 1 row marked as bad, and left out"]
 
 
+def test_a_question_after_the_last_answer_leaves_no_fingerprint(file: Callable[..., str]) -> None:
+    data = read_data(file({"messages": TURNS[1:4]}), CHAT, LONG, threading.Event())
+    assert data.fingerprints == [Fingerprint.of_text(TURNS[1]["content"])]
+
+
 def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Letters, "encode_text", lambda self, text: self.encode_answer(f"^{text}"))
     rows = file(PAIR, {**PAIR, "prompt": "^q"}, {"text": "^q"})
