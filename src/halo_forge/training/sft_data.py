@@ -167,7 +167,7 @@ def read_data(
 
 
 def check_data(name: str, *, names_columns: bool = False) -> None:
-    """Raise `UserError` for those mistakes in ``--data`` that show without a model."""
+    """Raise `UserError` for those mistakes in ``--data`` that show before the data is read."""
     if is_of_a_run(name) or starts_like_result(Path(name)):
         raise UserError(f"--data {name} is the output of a run; write training data with halo-forge data export")
     if os.path.exists(name) or _is_on_hub(name):
@@ -175,6 +175,7 @@ def check_data(name: str, *, names_columns: bool = False) -> None:
     if not is_known_set(name):
         with open_file(name, Source(name, SampleFileError), wanted=_WANTED):  # its error suggests a similar file
             return
+    refuse_test_set("--data", name)
     if names_columns:
         raise UserError(f"--data {name} is a problem set; leave --prompt-columns and --answer-columns out")
 
@@ -186,10 +187,7 @@ def _is_on_hub(name: str) -> bool:
 
 def as_problem_set(name: str) -> ProblemSet | None:
     """The problem set that ``--data`` names; ``None`` if it names answers, or a data set of the hub."""
-    if is_known_set(name):
-        refuse_test_set("--data", name)
-        return load_problems(name)
-    if os.path.isdir(name):  # such as Kattis packages
+    if is_known_set(name) or os.path.isdir(name):  # a folder may hold Kattis packages
         return load_problems(name)
     if not os.path.isfile(name):  # a pipe can be read only once
         return None

@@ -810,7 +810,11 @@ def test_mcs_is_blamed_by_the_language_that_an_answer_chose(asked: Language, ans
 
 @pytest.mark.parametrize(
     ("before", "after", "saved"),
-    [("", "and ", range(1)), ("<think>hm</think>", "<think>\n", range(80, 96)), ("<think>嗯</think>", "", range(80, 96))],
+    [
+        ("", "and ", range(1)),
+        ("<think>hm</think>", "<think>\n", range(80, 96)),
+        ("<think>嗯</think>", "", range(80, 96)),
+    ],
 )
 def test_only_tokens_that_an_early_stop_can_save_are_counted(before: str, after: str, saved: range) -> None:
     text = f"{before}\n```cpp\nint main() {{ cout << 1; }}\n```\n{after}{'and ' * 200}"

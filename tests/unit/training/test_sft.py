@@ -273,7 +273,9 @@ def test_a_missing_data_file_is_not_called_another_setting(tmp_path: Path) -> No
             _refuse_other_settings(place, asked | {"data": str(tmp_path / name), "data_sha256": None})
 
 
-@pytest.mark.parametrize(("data", "says"), [("typo.jsonl", "no such file"), ("demo-train", "is a problem set")])
+@pytest.mark.parametrize(
+    ("data", "says"), [("typo.jsonl", "no such file"), ("demo-train", "is a problem set"), ("demo", "only test")]
+)
 def test_wrong_data_is_refused_before_the_model_is_fetched(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, data: str, says: str
 ) -> None:
