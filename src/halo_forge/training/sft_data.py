@@ -74,7 +74,6 @@ from halo_forge.types import JSONObject, PromptStyle, thinking
 _WANTED = "a JSONL file, or a data set of the hub"
 _REFERENCE_KEYS = {"solution", "code", "canonical_solution", "reference_solution"}  # in a problem file
 _MAX_UNUSABLE_SHARE = 0.05  # of the rows not marked as bad; more suggest a misread file, or one for another model
-_CHATML_END = re.compile(r"<\|im_end\|>\s*\Z")
 _TEMPLATE_MARK = re.compile(  # a special token of the common chat templates, and the role that may follow it
     r"(?:<[|\uff5c][^<>\s]+>|<turn\|>|<(?:start|end)_of_turn>|\[/?INST\]|<</?SYS>>)(?:user\n|system\n)?"
 )
@@ -168,7 +167,7 @@ def read_data(
 
 
 def check_data(name: str, *, names_columns: bool = False) -> None:
-    """Raise `UserError` for those mistakes in ``--data`` that show without a model."""
+    """Raise `UserError` for those mistakes in ``--data`` that show before the data is read."""
     if is_of_a_run(name) or starts_like_result(Path(name)):
         raise UserError(f"--data {name} is the output of a run; write training data with halo-forge data export")
     if os.path.exists(name) or _is_on_hub(name):
@@ -176,6 +175,7 @@ def check_data(name: str, *, names_columns: bool = False) -> None:
     if not is_known_set(name):
         with open_file(name, Source(name, SampleFileError), wanted=_WANTED):  # its error suggests a similar file
             return
+    refuse_test_set("--data", name)
     if names_columns:
         raise UserError(f"--data {name} is a problem set; leave --prompt-columns and --answer-columns out")
 
@@ -187,10 +187,7 @@ def _is_on_hub(name: str) -> bool:
 
 def as_problem_set(name: str) -> ProblemSet | None:
     """The problem set that ``--data`` names; ``None`` if it names answers, or a data set of the hub."""
-    if is_known_set(name):
-        refuse_test_set("--data", name)
-        return load_problems(name)
-    if os.path.isdir(name):  # such as Kattis packages
+    if is_known_set(name) or os.path.isdir(name):  # a folder may hold Kattis packages
         return load_problems(name)
     if not os.path.isfile(name):  # a pipe can be read only once
         return None
@@ -297,8 +294,8 @@ class _Reader:
 
     def _pair(self, prompt: str, completion: str) -> Encoded:
         completion = after_prompt(prompt, completion)
-        if is_blank(without_end(self.tokenizer, completion)):
-            raise UnusableRow("the answer has only an end token; leave the row out")
+        if _is_empty_answer(self.tokenizer, completion):
+            raise UnusableRow("the answer has only an end token or empty thinking; leave the row out")
         if self.tokenizer.style is not PromptStyle.CHAT:
             tokens = self._raw_tokens(prompt)
         elif self._is_in_own_template(prompt):
@@ -309,7 +306,7 @@ class _Reader:
             turns = [{"role": "user", "content": prompt}, {"role": "assistant", "content": completion}]
             asked, messages = chatml_messages(prompt), chatml_messages(prompt + completion)
             if asked and asked[-1]["role"] == "user" and len(messages) <= len(asked):  # the answer has no header
-                turns = continued(asked, [{"role": "assistant", "content": _CHATML_END.sub("", completion)}])
+                turns = continued(asked, chatml_messages(f"<|im_start|>assistant\n{completion}") or turns[1:])
             elif messages:
                 whole_in_prompt = [a for a, b in zip(asked, messages, strict=False) if a == b]
                 turns = continued(whole_in_prompt, messages)
@@ -370,13 +367,18 @@ class _Reader:
                 turn["content"] = without_end(self.tokenizer, turn["content"])
         answers = _answer_positions(self.tokenizer, data.messages)
         encoded = encode_conversation(self.tokenizer, Conversation(messages, data.tools or (), answers, self.where))
-        prompts = (message.content for message in data.messages if message.role in ("system", "user"))
+        seen = data.messages[: max(answers, default=0)]  # later messages are in no example
+        prompts = (message.content for message in seen if message.role in ("system", "user"))
         return replace(encoded, fingerprints=[Fingerprint.of_text(text) for text in prompts if not is_blank(text)])
 
 
 def _raw_fingerprint(text: str) -> Fingerprint:
     """A text may be written in a chat template, whose marks would count as words of its first and last sentence."""
     return Fingerprint.of_text(_TEMPLATE_MARK.sub("\n\n", text))
+
+
+def _is_empty_answer(tokenizer: PromptTokenizer, text: str) -> bool:
+    return is_blank(without_empty_thinking(without_end(tokenizer, text)))
 
 
 def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord]) -> list[int]:
@@ -388,7 +390,6 @@ def _answer_positions(tokenizer: PromptTokenizer, messages: list[MessageRecord])
         raise UnusableRow("every message before the answer is empty; add a question, or leave the row out")
     learned_positions = [position for position in answers if messages[position].weight]
     for position in learned_positions:
-        text = without_empty_thinking(without_end(tokenizer, messages[position].content))
-        if is_blank(text) and not messages[position].tool_calls:
+        if _is_empty_answer(tokenizer, messages[position].content) and not messages[position].tool_calls:
             raise UnusableRow(f"'messages[{position}].content' is empty, and is an answer to learn; fill it")
     return learned_positions

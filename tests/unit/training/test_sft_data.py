@@ -239,6 +239,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"prompt": TURNS[:2], "completion": TURNS[1:3]}, [("[s:s][u:q]", "a|")]),
         ({"prompt": "<|im_start|>user\nq\n<|im_start|>assistant", "completion": "a"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>"}, [("[u:q]", "a|")]),
+        ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>\n<|endoftext|>"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "<br>"}, [("[u:q]", "<br>|")]),
         ({"text": chatml(TURNS[1], TURNS[2] | {"content": "'<|im_end|>'"})}, [("[u:q]", "'<|im_end|>'|")]),
         ({"text": "x = 1"}, [("x", " = 1|")]),
@@ -545,6 +546,7 @@ def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, An
         ({**PAIR, "prompt": "[gMASK]<sop><|user|>q<|assistant|>"}, "a prompt is written in a chat template already"),
         ({"messages": [MESSAGE, TURNS[2] | {"content": "<think>\n</think>"}]}, "'messages[1].content' is empty"),
         ({"prompt": "<think></think>", "completion": "<think></think>"}, "the answer has only an end token"),
+        ({**PAIR, "completion": "<think>\n</think>"}, "the answer has only an end token or empty thinking"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
         ("7", "the number 7, where a JSON object is needed"),
@@ -810,6 +812,11 @@ def test_a_conversation_without_an_answer_to_learn_leaves_no_fingerprint(file: C
     data = read_data(file(unlearned, PAIR), CHAT, LONG, threading.Event())
     assert (len(data.examples), len(data.fingerprints)) == (1, 1)
     assert data.notes == ["note: 1 row marked as bad, and left out"]
+
+
+def test_a_question_after_the_last_answer_leaves_no_fingerprint(file: Callable[..., str]) -> None:
+    data = read_data(file({"messages": TURNS[1:4]}), CHAT, LONG, threading.Event())
+    assert data.fingerprints == [Fingerprint.of_text(TURNS[1]["content"])]
 
 
 def test_a_written_bos_is_not_doubled(file: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:

@@ -390,7 +390,8 @@ def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) 
         return check_in_child(CheckRequest(specs, 0.05, dry_run=False), ignore, threading.Event()).digests
 
     variants = {"seed": spec(seed=1), "limit": spec(limit=1), "k": spec(k=1), "function": spec(model=lambda chat: "")}
-    found = digests(plain=spec(), same=spec(fresh=True, output="x.json", prompts="./p.jsonl"), **variants)
+    same = spec(fresh=True, output="x.json", prompts="./p.jsonl", model=f"scripted:{Path.cwd()}/m.jsonl")
+    found = digests(plain=spec(), same=same, **variants)
     assert (found["plain"] == found["same"], len(set(found.values()))) == (True, 5)
     assert calls[0].specs["function"].model is str  # a lambda cannot be pickled
     write_answers(a=[RIGHT], b=[RIGHT])
@@ -434,6 +435,14 @@ def test_weights_outside_of_the_named_path_are_watched(model: str, weights: str)
     before = _file_states(spec(model=model))
     write_lines(weights, [{"other": "weights"}])
     assert _file_states(spec(model=model)) != before
+
+
+def test_a_chat_template_in_an_engine_option_is_watched() -> None:
+    with_template = spec(model="owner/model:Q4_K_M", engine_option={"chat_template": "t.jinja", "other": "x" * 999})
+    write_lines("t.jinja", [{}])
+    before = _file_states(with_template)
+    write_lines("t.jinja", [{"another": "template"}])
+    assert _file_states(with_template) != before
 
 
 def test_a_borrowed_tokenizer_is_watched_but_not_the_logs_beside_it() -> None:
