@@ -27,7 +27,8 @@ _LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of log
 _GRADER_ID_KEYS: tuple[str, ...] = ("completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
 _OFFICIAL_ID = re.compile(r".+__.+-\d+")  # such as django__django-11099
-_ID_START = re.compile(r".+?__[^-.]*|.+(?=-)|.*")  # up to the first word of the repository, or else to the last dash
+# The id without its number, as in django__django-11099; else up to the repository's first word, or to the last dash.
+_ID_START = re.compile(r".+(?=-\d+$)|.+?__[^-.]*|.+(?=-)|.*")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
 
 

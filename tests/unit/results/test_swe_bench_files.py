@@ -110,7 +110,12 @@ def test_a_leaderboard_entry_does_not_fail_the_problems_of_another_benchmark(tmp
 
 @pytest.mark.parametrize(
     ("ours", "theirs", "is_related"),
-    [("HumanEval/0", "a__b.1fd5.rename", False), ("a__b-1fd5-v2", "a__b-77c0-v2", True), ("shop-1", "shop-2", True)],
+    [
+        ("HumanEval/0", "a__b.1fd5.rename", False),
+        ("a__b-1fd5-v2", "a__b-77c0-v2", True),
+        ("shop-1", "shop-2", True),
+        ("Azure__azure-cli-1", "Azure__azure-sdk-for-python-1", False),
+    ],
 )
 def test_the_repository_is_found_in_ids_of_other_forms(
     tmp_path: Path, ours: str, theirs: str, is_related: bool
