@@ -26,7 +26,6 @@ _LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of log
 # The instances that a report lists under these keys have failed, unless it also lists them as resolved.
 _GRADER_ID_KEYS: tuple[str, ...] = ("completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
-_OFFICIAL_ID = re.compile(r".+__.+-\d+")  # such as django__django-11099
 # The id without its number, as in django__django-11099; else up to the repository's first word, or to the last dash.
 _ID_START = re.compile(r".+(?=-\d+$)|.+?__[^-.]*|.+(?=-)|.*")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
@@ -132,14 +131,15 @@ def read_report(data: JSONObject, source: Source) -> Result:
 
 def read_logs(folder: str) -> Result | None:
     """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
-    verdicts = {}
+    verdicts, errors = {}, []
     for file in sorted(Path(folder).glob(f"*/{REPORT}")):
         try:
             if (is_resolved := _read_log(file)) is not None:
                 verdicts[file.parent.name] = is_resolved
-        except ResultFileError:
-            if _OFFICIAL_ID.fullmatch(file.parent.name):  # otherwise the file may be another tool's
-                raise
+        except ResultFileError as error:
+            errors.append(error)
+    if verdicts and errors:  # in a folder without any log, the file may be another tool's
+        raise errors[0]
     # The grader writes no report for an empty patch, or for one that can't be applied.
     return _result(folder, verdicts, _LISTS_RESOLVED) if verdicts else None
 

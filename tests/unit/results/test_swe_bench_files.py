@@ -91,10 +91,18 @@ def test_a_result_that_is_named_like_a_log_of_the_grader_is_read_as_a_result(tmp
 
 @pytest.mark.parametrize("content", [{"kind": "halo-forge comparison"}, {"resolved": ["a__b-1"]}, {"tests": 3}, []])
 def test_another_report_in_the_folder_of_a_model_is_no_log(tmp_path: Path, content: object) -> None:
-    (tmp_path / "org__model").mkdir()
-    write_result(tmp_path / "org__model" / "x.json", [(2, 1)])
-    (tmp_path / "org__model" / REPORT).write_text(json.dumps(content))
+    write_result(tmp_path / "openai__gpt-4" / "x.json", [(2, 1)])
+    (tmp_path / "openai__gpt-4" / REPORT).write_text(json.dumps(content))
     assert [result.total for result in load_results([tmp_path]).results] == [1]
+
+
+@pytest.mark.parametrize("instance", ["a__b-2", "a__b-77c0"])
+def test_a_damaged_log_is_refused_and_does_not_count_as_a_failure(tmp_path: Path, instance: str) -> None:
+    for name, resolved in (("a__b-1", True), (instance, "yes")):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / REPORT).write_text(json.dumps({name: {"resolved": resolved}}))
+    with pytest.raises(ResultFileError, match="'resolved' must be true or false"):
+        load_results([tmp_path])
 
 
 def test_a_leaderboard_entry_does_not_fail_the_problems_of_another_benchmark(tmp_path: Path) -> None:
