@@ -15,11 +15,11 @@ from halo_forge.results.find import (
     is_shell_pattern,
     load_results,
     results_in_subfolders,
-    unfinished_run,
     with_unique_names,
 )
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, is_greedy, stage_numbers
+from halo_forge.results.unfinished import files_of_run
 
 _SHOWN_FILES = 6
 
@@ -38,7 +38,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     subfolder_files = results_in_subfolders(results)
     wants_stages = is_shell_pattern(sources) and not is_gate
     if len(results) == 1:
-        if is_gate and _names_a_candidate(sources):  # no other result may pass the gate in its place
+        if is_gate and _names_a_candidate(sources, results[0]):  # no other result may pass the gate in its place
             raise _too_few_error(f"only {quote_path(results[0].path)}", notes)
         added = _comparable_files(results[0], subfolder_files, notes)
     else:
@@ -53,12 +53,12 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     return LoadedResults(in_training_order(results) if wants_stages else results, notes + added_notes)
 
 
-def _names_a_candidate(sources: Sequence[ResultSource]) -> bool:
-    """Whether the sources of a single result were meant to have a second one, which is unfinished or is the same."""
+def _names_a_candidate(sources: Sequence[ResultSource], single_result: Result) -> bool:
+    """Whether the sources of a single result were meant to have a second one, which was left out or is the same."""
     if not is_shell_pattern(sources):
         return len(sources) > 1
-    runs = (unfinished_run(os.fspath(source)) for source in sources if not isinstance(source, Result))
-    return any(run is not None and not run.result.exists() for run in runs)
+    runs = (files_of_run(os.fspath(source)) for source in sources if not isinstance(source, Result))
+    return any(run and os.path.realpath(run.result) != os.path.realpath(single_result.path) for run in runs)
 
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> list[str]:

@@ -378,7 +378,10 @@ def test_python_callers_may_name_results_in_their_home_directory(
 def test_a_gate_tests_no_other_result_in_place_of_its_candidate() -> None:
     base, _ = write("r/base", "r/archive/old")
     Path("r/new.run.json").write_text('{"problems": {}}')
-    for sources in ([*as_pattern([base]), "r/new.run.json"], [base, base]):
+    write_result(Path("r/new-0.5b"), COUNTS)  # a pattern matches only its settings
+    Path("r/new-0.5b.run.json").write_text('{"problems": {}}')
+    pattern = as_pattern([base])
+    for sources in ([*pattern, "r/new.run.json"], [*pattern, "r/new-0.5b.run.json"], [base, base]):
         assert refusal(gather, sources, is_gate=True).startswith("only r/base.json to compare")
     for sources in ([base], as_pattern([base])):
         assert gathered(sources, is_gate=True)[0] == ["base", "old"]
