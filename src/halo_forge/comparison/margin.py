@@ -16,7 +16,7 @@ from statistics import NormalDist, fmean
 import numpy as np
 from numpy.typing import NDArray
 
-from halo_forge.comparison.power import fewest_differing, smallest_sufficient
+from halo_forge.comparison.power import fewest_differing, power, smallest_sufficient
 from halo_forge.comparison.statistics import group_means
 from halo_forge.comparison.types import ALPHA, Pair
 
@@ -67,6 +67,8 @@ def more_problems(gaps: Sequence[float], pair: Pair, settles: Settles, alpha: fl
     """`problems_to_settle` beyond the present problems of `pair`, whose groups have the mean differences `gaps`."""
     if (groups := problems_to_settle(gaps, settles, alpha)) is None:
         return None
+    if settles(*with_sign(fmean(gaps), -1, 1)):  # the paired test alone would do, and may need far fewer
+        groups = min(groups, power(gaps, alpha, is_detected=False).problems_needed or groups)
     problems = pair.problems or 0
     needed = math.ceil(groups * problems / len(gaps))
     if not pair.distinguishable and not settles(0, 0):  # the interval excludes 0 only if the paired test does

@@ -16,7 +16,7 @@ from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate, rerun_standard
 from halo_forge.results.schema import Result
 from halo_forge.types import UNCATEGORIZED, Estimate
 from halo_forge.version import JUDGE_REVISION
-from support.comparing import RUN, changed, result
+from support.comparing import RUN, changed, differing_by, result
 
 COUNTS = [(4, 1), (4, 3), (4, 0), (4, 4)]
 OTHER_COUNTS = [(4, 0), (4, 1), (4, 2), (4, 4)]
@@ -282,6 +282,13 @@ def test_the_gate_takes_the_sign_from_the_paired_test_if_that_holds_at_its_level
     assert one_of_four is not None
     assert alone.outcome is (GateOutcome.PASSED if sign > 0 else GateOutcome.FAILED)
     assert one_of_four.outcome is GateOutcome.UNDECIDED  # p is 1/64, which is above 5% / 4
+
+
+def test_a_gate_that_the_sign_decides_needs_only_the_problems_of_the_paired_test() -> None:
+    a, b = differing_by([0.075, 0.05, 0, -0.05, 0.025, 0.1, -0.025, 0, 0.05, -0.025] * 2)
+    comparison = side_by_side([result("b", b), result("a", a)], rule=Rule(Requirement.BETTER))
+    assert comparison.gate is not None
+    assert comparison.pairs[0].problems_needed == 20 + (comparison.gate.candidates[0].more_problems or 0)
 
 
 def test_an_undecided_gate_plans_samples_from_the_fewest_that_a_problem_has() -> None:
