@@ -27,6 +27,7 @@ from halo_forge.runs.outputs import Outputs, result_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import atomic_write
+from halo_forge.store.lines import encode_line, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
@@ -45,8 +46,10 @@ def mark_unfinished(
     store: RunStore, problems: ProblemSet, run: JSONObject, requested_samples: int, spec: RunSpec
 ) -> None:
     """Store what `benchmark report` needs to show the run before it has a result."""
-    if spec.rejudge or not store.files.result.exists():  # an earlier result keeps its problems with its verdicts
-        store.write_problems(map(to_stored, problems.problems))
+    lines = list(map(to_stored, problems.problems))
+    stored_lines = set(intact_lines(store.files.problems, bytes))
+    if not stored_lines.issuperset(map(encode_line, lines)):  # otherwise an earlier result keeps its other problems
+        store.write_problems(lines)
     facts = tuple(map(ProblemFacts.of, problems.problems))
     metrics = tuple(spec.metrics)
     store.write_pending(PendingResult(without_home(run), facts, requested_samples, spec.ks, metrics, spec.prices))

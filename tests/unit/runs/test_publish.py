@@ -93,13 +93,16 @@ def test_the_report_goes_into_a_folder_that_only_the_run_creates() -> None:
     assert Path("new/r.html").is_file()
 
 
-def test_a_stopped_rejudging_shows_the_new_tests(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("name", "rejudge"), [("a", True), ("b", False)])
+def test_a_stopped_run_shows_its_changed_and_added_problems(
+    monkeypatch: pytest.MonkeyPatch, name: str, rejudge: bool
+) -> None:
     def stop(*arguments: object) -> None:
         raise Cancelled
 
-    run(samples=1)
-    write_lines("p.jsonl", [problem("a", cases=[{"expected_output": "changed"}]), problem("b")])
+    run(samples=1, limit=1)
+    write_lines("p.jsonl", [problem(name, cases=[{"expected_output": "changed"}])])
     monkeypatch.setattr(RunStore, "write_result", stop)
     with pytest.raises(Cancelled):
-        run(samples=1, rejudge=True)
+        run(samples=1, rejudge=rejudge)
     assert "changed" in Path("r.problems.jsonl").read_text()
