@@ -16,6 +16,7 @@ from halo_forge.store.following import line_at
 from halo_forge.store.identity import (
     Reconcile,
     earlier_times,
+    files_with_work,
     read_identity,
     require_equal,
     resumed_identity,
@@ -137,8 +138,8 @@ class RunStore(Closeable):
             if resumed is None:
                 back_up_run(files)
             elif not has_texts(files):  # they were deleted, so what belongs to them must not pass to the new ones
-                if files.tries.exists():
-                    disk.back_up(files, [files.tries])
+                if files.tries.exists() or files_with_work(files):
+                    disk.back_up(files, [files.tries, files.result])
                 disk.remove(files.hardware)
                 identity = with_earlier_times(identity, ())
 

@@ -135,6 +135,14 @@ def test_the_engine_of_deleted_samples_is_not_listed() -> None:
     assert resumed(problem_set(A), {"model": newer})[0].identity["model"] == newer
 
 
+def test_a_result_whose_samples_were_deleted_is_kept_as_a_backup() -> None:
+    run(samples=1)
+    earlier = read_json("r.json")
+    FILES.samples.unlink()
+    run(samples=1, time_limit=1)
+    assert read_json("r.json.old-1") == earlier
+
+
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
     store_run(identity_of(problem_set(A, B)))
     reworded = problem_set(replace(A, prompt="New."), B)
