@@ -38,7 +38,7 @@ from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
-from halo_forge.version import PROMPT_REVISION
+from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
 
@@ -196,7 +196,7 @@ class Resumption:
             changes = [f"other problems{advice}"]
         else:
             hashes = self._binding_hashes(files, hashes, requested["problems"])
-            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], ("prompts", "forms"))
+            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], _prompt_kinds(requested))
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:
@@ -216,6 +216,12 @@ class Resumption:
         return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
 
 
+def _prompt_kinds(settings: JSONObject) -> tuple[str, ...]:
+    """The kinds of `Hashes` that decide the prompts of a run; see `SamplingSettings.treats_prompt_as_code`."""
+    ignores_forms = prompt_revision_of(settings) in (None, FIRST_PROMPT_REVISION) or "protocol" in settings
+    return ("prompts",) if ignores_forms else ("prompts", "forms")
+
+
 def _has_verdicts(files: RunFiles) -> bool:
     lines = (line for one in (files, *files.of_all_tries()) for line in intact_lines(one.samples, decode_judged))
     return any(line.verdict.score is not None for line in lines)
@@ -224,7 +230,7 @@ def _has_verdicts(files: RunFiles) -> bool:
 def _check_same_verdicts(files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
     """Raise `StoreError` if the stored verdicts are of other settings."""
     changes = judging_differences(stored, requested)
-    changes += _problem_changes("tests", hashes, requested["problems"], ("hashes",))
+    changes += _problem_changes("tests", hashes, requested["problems"], ("hashes", "forms"))
     if not changes:
         return
     what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"

@@ -97,14 +97,21 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
 
 def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
     code_a, code_b = (replace(problem, prompt_seems_code=True) for problem in (A, B))
-    store_run(identity_of(problem_set(code_a, code_b)))
-    assert refusal(resumed, problem_set(A, B)) == other_run("prompt or sampling of 1 problem, such as 'a'")
-    stored = resumed(problem_set(code_a, B))[0].identity
-    assert stored == identity_of(problem_set(code_a, B))
+    later = {"sampling": {"prompt_revision": 2}}
+    store_run(identity_of(problem_set(code_a, code_b), **later))
+    assert refusal(resumed, problem_set(A, B), later) == other_run("prompt or sampling of 1 problem, such as 'a'")
+    stored = resumed(problem_set(code_a, B), later)[0].identity
+    assert stored == identity_of(problem_set(code_a, B), **later)
 
     del stored["problems"]["forms"]  # as earlier versions wrote it
     write_lines("r.run.json", [stored])
-    assert list(resumed(problem_set(code_a, B))[0].judged_keys) == [("a", 0)]
+    assert list(resumed(problem_set(code_a, B), later)[0].judged_keys) == [("a", 0)]
+
+
+def test_in_the_first_revision_a_prompt_that_seems_code_affects_only_verdicts() -> None:
+    store_run(identity_of(problem_set(replace(A, prompt_seems_code=True))))
+    assert "judge them again with --rejudge" in refusal(resumed, problem_set(A))
+    assert list(resumed(problem_set(A), rejudge=True)[0].waiting_keys) == [("a", 0)]
 
 
 def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
