@@ -169,10 +169,10 @@ class Pipeline:
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
-        if why_unanswered(problem, sample) is not None:
-            return None  # it must not share the verdict of a real answer with the same text
+        if self.digest is None or why_unanswered(problem, sample) is not None:
+            return None  # an unanswered sample must not share the verdict of a real answer with the same text
         try:
-            return None if self.digest is None else self.digest(problem, sample)
+            return self.digest(problem, sample)
         except Exception:  # a bug in halo-forge; judging the sample will hit it too, and report it
             _log.debug("no digest of %s #%d", problem.id, sample.index, exc_info=True)
             return None
