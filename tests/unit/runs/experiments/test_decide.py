@@ -837,7 +837,8 @@ def test_a_copy_that_is_stopped_has_its_problems_but_not_the_trackers_of_the_ori
     cancel = threading.Event()
     with pytest.raises(Cancelled):
         decide([BAD, GOOD], "p.jsonl", options(output="out"), stop_at_the_start, cancel)
-    assert read_lines("out/bad.problems.jsonl") == read_lines("results/bad-p.problems.jsonl")
+    stored = read_lines("out/bad.problems.jsonl")
+    assert (stored[:2], len(stored)) == (read_lines("results/bad-p.problems.jsonl"), len(IDS))
     assert not Path("out/bad.trackers.jsonl").exists()
 
 
