@@ -97,22 +97,21 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
 
 def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
     code_a, code_b = (replace(problem, prompt_seems_code=True) for problem in (A, B))
-    revision = {"sampling": {"prompt_revision": 2}}
-    store_run(identity_of(problem_set(code_a, code_b), **revision))
-    assert refusal(resumed, problem_set(A, B), revision) == other_run("prompt or sampling of 1 problem, such as 'a'")
-    stored = resumed(problem_set(code_a, B), revision)[0].identity
-    assert stored == identity_of(problem_set(code_a, B), **revision)
+    later = {"sampling": {"prompt_revision": 2}}
+    store_run(identity_of(problem_set(code_a, code_b), **later))
+    assert refusal(resumed, problem_set(A, B), later) == other_run("prompt or sampling of 1 problem, such as 'a'")
+    stored = resumed(problem_set(code_a, B), later)[0].identity
+    assert stored == identity_of(problem_set(code_a, B), **later)
 
     del stored["problems"]["forms"]  # as earlier versions wrote it
     write_lines("r.run.json", [stored])
-    assert list(resumed(problem_set(code_a, B), revision)[0].judged_keys) == [("a", 0)]
+    assert list(resumed(problem_set(code_a, B), later)[0].judged_keys) == [("a", 0)]
 
 
-@pytest.mark.parametrize(("revision", "protocol"), [(1, None), (2, {"name": "evalplus"})])
-def test_prompts_that_ignore_what_looks_like_code_stay_the_same(revision: int, protocol: JSONObject | None) -> None:
-    settings = {"sampling": {"prompt_revision": revision}, "protocol": protocol}
-    store_run(identity_of(problem_set(replace(A, prompt_seems_code=True)), **settings))
-    assert list(resumed(problem_set(A), settings)[0].judged_keys) == [("a", 0)]
+def test_in_the_first_revision_a_prompt_that_seems_code_affects_only_verdicts() -> None:
+    store_run(identity_of(problem_set(replace(A, prompt_seems_code=True))))
+    assert "judge them again with --rejudge" in refusal(resumed, problem_set(A))
+    assert list(resumed(problem_set(A), rejudge=True)[0].waiting_keys) == [("a", 0)]
 
 
 def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
@@ -141,6 +140,14 @@ def test_the_engine_of_deleted_samples_is_not_listed() -> None:
     FILES.samples.rename(FILES.result)
     newer = MODEL | {"engine_version": "2"}
     assert resumed(problem_set(A), {"model": newer})[0].identity["model"] == newer
+
+
+def test_a_result_whose_samples_were_deleted_is_kept_as_a_backup() -> None:
+    run(samples=1)
+    earlier = read_json("r.json")
+    FILES.samples.unlink()
+    run(samples=1, time_limit=1)
+    assert read_json("r.json.old-1") == earlier
 
 
 def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
