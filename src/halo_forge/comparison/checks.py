@@ -127,11 +127,12 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(common) < len(all_ids):
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
-        has_smaller_set = lacking.setting("problems", "count") in range(len(all_ids))
+        sets = {str(digest) for result in results if (digest := result.setting("problems", "hash"))}
+        has_other_set = len(sets) > 1 or lacking.setting("problems", "count") in range(len(all_ids))
         hint = ""
-        if has_smaller_set and lacking.setting("shard"):
+        if has_other_set and lacking.setting("shard"):
             hint = ", which is a shard; benchmark merge joins the shards of a run"
-        elif unjudged and not has_smaller_set:
+        elif unjudged and not has_other_set:
             subject = pluralise(unjudged, "sample is", "samples are")
             hint = f", where {subject} missing or not judged; run its command again"
         yield (

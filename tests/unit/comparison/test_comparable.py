@@ -178,6 +178,16 @@ def test_running_again_is_advised_only_if_that_can_add_all_problems(count: int, 
     assert found.endswith(f"(p2 is not in b.json{hint})")
 
 
+@pytest.mark.parametrize(
+    ("shard", "hint"), [(None, ""), ({"number": 1}, ", which is a shard; benchmark merge joins the shards of a run")]
+)
+def test_a_problem_that_no_result_has_judged_does_not_hide_that_the_sets_differ(shard: object, hint: str) -> None:
+    larger = changed(result("a", PAIRS, RUN | {"problems": {"count": 4, "hash": "1"}}), unscored=1)
+    run = RUN | {"problems": {"count": 3, "hash": "2"}, "shard": shard}
+    (found,) = obstacles([larger, changed(result("b", PAIRS[:2], run), unscored=1)])
+    assert found.endswith(f"(p2 is not in b.json{hint})")
+
+
 def test_a_shard_that_lacks_problems_is_to_be_merged() -> None:
     shard = result("b", PAIRS[:2], RUN | {"problems": {"count": 2}, "shard": {"number": 1, "count": 2}})
     (found,) = obstacles([result("a", PAIRS), shard])
