@@ -72,16 +72,18 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 
 def overview_of(result: Result) -> Overview:
     """The overview of a result file. It is empty if its own samples are not beside the file."""
-    overview = Overview()
+    overview, counts = Overview(), with_stored_ids(result).problems or {}
     with suppress(ResultFileError, OSError):
         files = files_of_result(result)
         if result.unfinished is not None:  # its stored problems may be those of an earlier command
             return overview_of_unfinished(files)[1]
         follower = StoreFollower(files, scope_of(result, stored_problems(files)).has)
-        overview.add(follower.read_new())
+        for stored in follower.read_new():  # a problem that can no longer be judged still has its earlier verdicts
+            if not counts or stored.sample.problem_id in counts or stored.verdict.score is None:
+                overview.add([stored])
         overview.playing = tuple(follower.playing.values())
     judged = (ids for kind, ids in overview.failed.items() if kind.outcome is not Outcome.JUDGE_ERROR)
-    counted = Counter({name: count.n - count.c for name, count in (with_stored_ids(result).problems or {}).items()})
+    counted = Counter({name: count.n - count.c for name, count in counts.items()})
     return Overview() if counted and counted != Counter(chain.from_iterable(judged)) else overview
 
 

@@ -301,6 +301,11 @@ def test_the_samples_of_another_run_are_not_shown_as_those_of_a_result(result: R
         assert (overview_of(shown).failed == {}) == is_foreign
 
 
+def test_the_earlier_verdicts_of_an_unjudgeable_problem_do_not_hide_the_other_failures(result: Result) -> None:
+    without_q = result.model_copy(update={"problems": {"p": ProblemCount(n=1, c=0)}})
+    assert [*overview_of(without_q).failed.values()] == [["p"]]
+
+
 def test_a_result_without_samples_does_not_keep_the_others_from_being_shown(result: Result, tmp_path: Path) -> None:
     copied = result.model_copy(update={"path": str(tmp_path / "copied.json")})
     assert [shown.path for shown, _ in samples_in([copied, result], "q")] == [result.path]
