@@ -266,7 +266,7 @@ class Timing(_ResultModel):
     generation_time: Amount | None = None
     """null if the samples came from a file"""
     verification_time: Amount | None = None
-    """the time in which at least one sample was being judged, without verdicts that were replaced since"""
+    """the time in which at least one sample was being judged; replaced verdicts count only for continued episodes"""
     verification_span: Amount | None = _omitted_if_none()
     """from the start of the first judging to the last verdict, including the waits for the model"""
     load_time: Amount | None = _omitted_if_none()
