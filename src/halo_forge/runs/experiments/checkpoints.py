@@ -110,16 +110,16 @@ def _run_folder(suite: Suite) -> Path:
 
 
 def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
-    """The results in `folder` of this run's checkpoints that are skipped, or deleted (``save_total_limit``).
+    """The results and stopped runs in `folder` of checkpoints that are skipped, or deleted (``save_total_limit``).
 
     They are recognised by their model's path, so they may not be found after the trainer's folder has moved.
     """
     run, results = _run_folder(suite).resolve(), []
-    for file in folder.glob("checkpoint-*.json"):
+    for file in sorted({folder / path.name.replace(".run.json", ".json") for path in folder.glob("checkpoint-*.json")}):
         if step_of(Path(file.stem)) is None or file.stem in suite.models:
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
-            result = load_results([str(file)]).results[0]
+            result = load_results([file], unfinished=not file.exists()).results[0]
             source = Path(str(result.setting("model", "source"))).expanduser()
             if _is_same_folder(source.parent, run):
                 results.append(result)

@@ -20,7 +20,7 @@ from halo_forge.models.base import ModelInfo
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
-from halo_forge.runs.experiments.suite_file import read_suite
+from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.types.events import Event, Listener, Note, Planned
 from support.comparing import RUN, write_result
 from support.running import FakeEngine, write_problems
@@ -150,6 +150,29 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
     assert measured(100) == measured(100, fresh=True) == ["checkpoint-100"]
     shutil.rmtree("out/checkpoint-200")
     assert measured(100) == ["checkpoint-100"]
+
+
+def fake_suite(monkeypatch: pytest.MonkeyPatch, step: int, **settings: Any) -> Suite:
+    """The suite of a new training that has only this checkpoint."""
+    shutil.rmtree("out", ignore_errors=True)
+    (place := Path("out", f"checkpoint-{step}")).mkdir(parents=True)
+    for name in ("config.json", "tokenizer_config.json", "model.safetensors"):
+        (place / name).write_text("{}")
+    FakeEngine(ModelInfo("fake", str(place), "transformers", "1.0")).install(monkeypatch)
+    monkeypatch.setattr("halo_forge.models.registry.missing_packages_for", lambda engine: [])
+    write_problems(["a"])
+    usual = {"prompts": "p.jsonl", "samples": 1, "workers": 1, "engine": "transformers", "hardware_metrics": False}
+    return read_suite({**usual, **settings, "models": [str(place)]})
+
+
+@pytest.mark.usefixtures("calls")
+def test_fresh_sets_aside_the_stopped_run_of_a_deleted_checkpoint(monkeypatch: pytest.MonkeyPatch) -> None:
+    measure_curve(fake_suite(monkeypatch, 900), print, threading.Event())
+    Path("results/suite/p/checkpoint-900.json").unlink()
+    comparison, _ = measure_curve(suite := fake_suite(monkeypatch, 100), print, threading.Event())
+    assert [row.result.name for row in comparison.rows] == ["checkpoint-100"]
+    measure_curve(replace(suite, fresh=True), print, threading.Event())
+    assert not Path("results/suite/p/checkpoint-900.samples.jsonl").exists()
 
 
 def stored(name: str, source: str, samples: int = 1) -> Result:
