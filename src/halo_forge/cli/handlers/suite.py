@@ -10,7 +10,7 @@ from halo_forge.cli.printing import note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import err, out, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.progress import Display
-from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve
+from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve, plan_curve
 from halo_forge.runs.experiments.suite import plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import read_suite
 from halo_forge.runs.spec import RunSpec
@@ -33,7 +33,7 @@ def measure_folder(options: CheckpointsOptions) -> int:
     suite = as_suite(Path(options.folder), options.base, settings, Display(err()))
     suite = suite.with_options(html=options.html, fresh=options.fresh, rejudge=options.rejudge)
     if options.dry_run:
-        return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
+        return print_plan(with_progress(plan_curve, suite), as_json=options.as_json)
 
     curve, failures = with_progress(measure_curve, suite)
     print_comparison(curve, "json" if options.as_json else "table")

@@ -18,12 +18,13 @@ from halo_forge.models.directories import has_whole_weights, recorded_origin, st
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import BASE
-from halo_forge.runs.experiments.suite import declare_files, run_suite
+from halo_forge.runs.experiments.suite import declare_files, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.fields import Shard, parse_metrics
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.types.events import Listener, Note
+from halo_forge.types.plan import DryRun
 
 _STATE_FILE = "trainer_state.json"  # transformers' Trainer writes it last
 
@@ -54,12 +55,9 @@ def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> 
 
     Returns the comparison in the order of the steps, and a line for each run that failed.
     """
-    specs = suite.specs()
-    page = declare_files(suite, specs)
-    folder = Path(str([*specs.values()][-1].output)).parent
-    deleted = [Path(result.path) for result in _stored_without_checkpoint(suite, folder)]
+    page = declare_files(suite, suite.specs())
     without_page = replace(suite, shared=suite.shared | {"html": None})  # the page shows the curve, and not the table
-    measured = run_suite(without_page, listener, cancel, deleted)
+    measured = run_suite(without_page, listener, cancel, _former_runs(suite))
 
     results = list(measured.results.values())
     if not suite.rejudge:
@@ -71,6 +69,16 @@ def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> 
     if page is not None:
         write_comparison_page(page, comparison, listener)
     return comparison, failures
+
+
+def plan_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> DryRun:
+    """The dry run of `measure_curve`."""
+    return plan_suite(suite, listener, cancel, _former_runs(suite))
+
+
+def _former_runs(suite: Suite) -> list[Path]:
+    folder = Path(str([*suite.specs().values()][-1].output)).parent
+    return [Path(result.path) for result in _stored_without_checkpoint(suite, folder)]
 
 
 def _by_step(results: list[Result]) -> list[Result]:

@@ -134,9 +134,9 @@ def _unchecked_server_remark(result: Result) -> str:
     return "; if its server has other weights now, add --fresh" if result.setting("model", "engine") == SERVER else ""
 
 
-def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event) -> DryRun:
+def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> DryRun:
     """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
-    specs = _with_common_prompts(suite.specs(), listener)
+    specs = _with_common_prompts(suite.specs(), listener, former)
     declare_files(suite, specs)
     return _check(suite, specs, listener, cancel, dry_run=True).plan
 

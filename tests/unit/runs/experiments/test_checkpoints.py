@@ -19,11 +19,17 @@ from halo_forge.errors import Cancelled, ModelError, UserError
 from halo_forge.models.base import ModelInfo
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
-from halo_forge.runs.experiments.checkpoints import _by_step, _of_deleted_checkpoints, as_suite, measure_curve
+from halo_forge.runs.experiments.checkpoints import (
+    _by_step,
+    _of_deleted_checkpoints,
+    as_suite,
+    measure_curve,
+    plan_curve,
+)
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.types.events import Event, Listener, Note, Planned
 from support.comparing import RUN, write_result
-from support.running import FakeEngine, write_problems
+from support.running import Events, FakeEngine, write_problems
 
 
 @pytest.fixture(autouse=True)
@@ -173,6 +179,13 @@ def test_fresh_sets_aside_the_stopped_run_of_a_deleted_checkpoint(monkeypatch: p
     assert [row.result.name for row in comparison.rows] == ["checkpoint-100"]
     measure_curve(replace(suite, fresh=True), print, threading.Event())
     assert not Path("results/suite/p/checkpoint-900.samples.jsonl").exists()
+
+
+@pytest.mark.usefixtures("calls")
+def test_the_dry_run_keeps_the_prompts_of_deleted_checkpoints_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    measure_curve(fake_suite(monkeypatch, 100, prompt_revision=1), print, threading.Event())
+    plan_curve(fake_suite(monkeypatch, 200), events := Events(), threading.Event())
+    assert any("keeps revision 1" in note for note in events.notes)
 
 
 def stored(name: str, source: str, samples: int = 1) -> Result:
