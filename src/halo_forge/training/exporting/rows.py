@@ -138,7 +138,7 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
 
 
 def _completed_program(problem: Problem, completion: str) -> str:
-    """The program that the judge makes of a completion, without the tests."""
+    """The program that the judge makes of a completion, without the tests. A whole program keeps its ``main``."""
     code = trim_completion(problem, without_special_tokens(completion, problem.language))
     if problem.tests is None:
         return problem.program_of(code)
