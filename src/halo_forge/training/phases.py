@@ -389,7 +389,7 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
         is_judged = allow_unjudged or ("outdated" not in record and unscored <= record.get("unscored", 0))
         return missing == 0 and is_judged and (allow_lost or _has_all_samples(RunFiles.of(result), data, record))
-    except (OSError, ValueError, KeyError):
+    except (OSError, ValueError, KeyError, AttributeError):
         return False
 
 

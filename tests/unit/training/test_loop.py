@@ -220,6 +220,7 @@ def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.Monkey
         ('{"missing": 1, "unscored": 0}', False),
         ('{"missing": 0, "unscored": 1}', False),
         ('{"missing": 0,', False),
+        ("null", False),
         (None, False),
     ],
 )
