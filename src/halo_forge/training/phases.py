@@ -44,7 +44,7 @@ from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import ChatTestSpec, PhaseSpec, RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import files_with_work, read_identity
+from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
@@ -368,8 +368,6 @@ class PhaseRunner:
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
         if result.total_missing:
-            if files_with_work(RunFiles.of(output)) == [output]:  # without a sample, the teacher may still change
-                files.remove(output)
             raise PhaseFailed(f"{output} is not complete{reason}")
         return result
 

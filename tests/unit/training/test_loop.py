@@ -25,7 +25,7 @@ from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import PhaseSpec, RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
-from halo_forge.store.lines import encode_judged
+from halo_forge.store.lines import encode_document, encode_judged
 from halo_forge.store.ownership import declare
 from halo_forge.training import merged, phases
 from halo_forge.training.conversations import Encoded
@@ -877,9 +877,10 @@ def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
     output = place.cycle(1).samples
 
     def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
-        output.write_text('{"missing": 1}')
+        result = Result(total=0, pass_at_k={1: None}, missing=1)
+        output.write_bytes(encode_document(result.model_dump(mode="json")))
         listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)"))
-        return Result(pass_at_k={1: 0.0}, missing=1)
+        return result
 
     monkeypatch.setattr(phases, "execute_in_child", execute)
     with pytest.raises(PhaseFailed, match=r"not complete: start over \(--fresh\)$"):
