@@ -78,9 +78,8 @@ def overview_of(result: Result) -> Overview:
         if result.unfinished is not None:  # its stored problems may be those of an earlier command
             return overview_of_unfinished(files)[1]
         follower = StoreFollower(files, scope_of(result, stored_problems(files)).has)
-        for stored in follower.read_new():  # a problem that can no longer be judged still has its earlier verdicts
-            if not counts or stored.sample.problem_id in counts or stored.verdict.score is None:
-                overview.add([stored])
+        stored = follower.read_new()  # a problem that can no longer be judged still has its earlier verdicts here
+        overview.add(s for s in stored if not counts or s.sample.problem_id in counts or s.verdict.score is None)
         overview.playing = tuple(follower.playing.values())
     judged = (ids for kind, ids in overview.failed.items() if kind.outcome is not Outcome.JUDGE_ERROR)
     counted = Counter({name: count.n - count.c for name, count in counts.items()})
