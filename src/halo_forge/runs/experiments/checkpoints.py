@@ -94,9 +94,8 @@ def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
         runs = [path.parent for path in folder.glob("*/checkpoint-*") if step_of(path)]  # ms-swift has a folder per run
         advice = f"give a run's folder, such as {max(runs)}" if runs else "give the trainer's output folder"
         if step_of(folder) is not None:
-            advice = (
-                f"give the folder above it, or measure it alone with benchmark run --model {shlex.quote(str(folder))}"
-            )
+            command = f"benchmark run --model {shlex.quote(str(folder))}"
+            advice = f"give the folder above it, or measure it alone with {command}"
         raise ModelError(f"there is no checkpoint-N in {quote_path(str(folder))}; {advice}")
 
     finished: list[Path] = []
