@@ -27,7 +27,7 @@ from halo_forge.runs.experiments.checkpoints import (
     plan_curve,
 )
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
-from halo_forge.types.events import Event, Listener, Note, Planned
+from halo_forge.types.events import Event, Listener, Note, Planned, Progress
 from support.comparing import RUN, write_result
 from support.running import Events, FakeEngine, write_problems
 
@@ -173,12 +173,15 @@ def fake_suite(monkeypatch: pytest.MonkeyPatch, step: int, **settings: Any) -> S
 
 @pytest.mark.usefixtures("calls")
 def test_fresh_sets_aside_the_stopped_run_of_a_deleted_checkpoint(monkeypatch: pytest.MonkeyPatch) -> None:
-    measure_curve(fake_suite(monkeypatch, 900), print, threading.Event())
-    Path("results/suite/p/checkpoint-900.json").unlink()
+    cancel, suite = threading.Event(), fake_suite(monkeypatch, 900)
+    with pytest.raises(Cancelled):
+        measure_curve(suite, lambda event: cancel.set() if isinstance(event, Progress) else None, cancel)
+    assert (pending := Path("results/suite/p/checkpoint-900.pending.jsonl")).exists()
+
     comparison, _ = measure_curve(suite := fake_suite(monkeypatch, 100), print, threading.Event())
     assert [row.result.name for row in comparison.rows] == ["checkpoint-100"]
     measure_curve(replace(suite, fresh=True), print, threading.Event())
-    assert not Path("results/suite/p/checkpoint-900.samples.jsonl").exists()
+    assert not pending.exists()
 
 
 @pytest.mark.usefixtures("calls")
