@@ -244,7 +244,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     if changes:
         shown = join_differences(changes, limit=6)
         raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
-    if stages and base_stages and base_stages[-1] not in stages:
+    if stages and base_stages and base_stages[-1:] != stages[-2:-1]:  # the last stage is this training
         raise StoreError(f"{paths.root} was not trained from the weights that {requested['model']} has now; {advice}")
 
 

@@ -322,7 +322,8 @@ def test_a_finished_model_is_the_same_if_its_data_and_steps_are(tmp_path: Path) 
     _refuse_other_settings(place, asked(str(tmp_path)))
 
 
-def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Path) -> None:
+@pytest.mark.parametrize("other", [["a", "x"], ["a"]], ids=["trained again", "an ancestor"])
+def test_a_finished_model_is_refused_if_it_has_another_base(tmp_path: Path, other: list[str]) -> None:
     place, base = SftPaths(tmp_path), tmp_path / "base"
     asked = _identity(SftSpec(**PLAIN), base)
     place.record.write_text(json.dumps({"asked": asked, "halo_forge": "1.1.0"}))
@@ -331,7 +332,7 @@ def test_a_finished_model_is_refused_if_its_base_was_trained_again(tmp_path: Pat
         record_style(folder, PromptStyle.CHAT, stages)
     _refuse_other_settings(place, asked)
 
-    record_style(base, PromptStyle.CHAT, ["a", "x"])
+    record_style(base, PromptStyle.CHAT, other)
     with pytest.raises(StoreError, match=r"not trained from the weights that m has now; .*--fresh"):
         _refuse_other_settings(place, asked)
 
