@@ -293,6 +293,17 @@ def test_failed_requests_are_not_repeated_if_new_options_keep_samples(
     assert not specs
 
 
+def test_samples_of_an_earlier_version_are_judged_again_before_they_are_selected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    specs, ours = executed(monkeypatch, missing=0), cycles(replace(PLAN, revision=1), tmp_path)
+    files = RunFiles.of(drawn(tmp_path, kept=0, unscored=1))
+    renamed = candidate("line-1", 0)
+    files.samples.write_bytes(encode_judged(JudgedSample(renamed.sample, renamed.verdict, Times())))
+    replace(ours, runner=replace(ours.runner, rejudges_earlier=True)).draw(1)
+    assert len(specs) == 1
+
+
 def test_a_deleted_model_learns_what_the_current_rules_select(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = cycles(PLAN, tmp_path)
     drawn(tmp_path, kept=3, unscored=0)

@@ -136,7 +136,7 @@ class Cycles:
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some can be kept, a result that lacks verdicts is resumed."""
         plan, runner = self.plan, self.runner
-        if self._has_enough(number) and not runner.rejudges_earlier:
+        if not runner.rejudges_earlier and self._has_enough(number):  # an earlier version may have stored other ids
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
