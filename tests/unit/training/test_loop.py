@@ -292,6 +292,11 @@ def test_failed_requests_are_not_repeated_if_new_options_keep_samples(
     ours.draw(1)
     assert not specs
 
+    RunFiles.of(ours.paths.cycle(1).samples).pending.touch()  # they were being repeated, and that was stopped
+    monkeypatch.setattr(Cycles, "_rounds", lambda *_: None)
+    ours.draw(1)
+    assert len(specs) == 1
+
 
 def test_samples_of_an_earlier_version_are_judged_again_before_they_are_selected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

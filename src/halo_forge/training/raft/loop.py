@@ -24,7 +24,7 @@ from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
-from halo_forge.store import files
+from halo_forge.store import RunFiles, files
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
@@ -153,7 +153,8 @@ class Cycles:
         """`is_drawn`, also before selecting with new options. A server may refuse the failed requests for good."""
         if is_drawn(self.plan, self.paths, number):
             return True
-        is_sampled = is_complete(self.paths.cycle(number).samples, allow_unjudged=True)
+        stored = RunFiles.of(self.paths.cycle(number).samples)  # a stopped session leaves the earlier result in place
+        is_sampled = is_complete(stored.result, allow_unjudged=True) and not stored.pending.exists()
         try:
             return is_sampled and bool(self._select(number, self.plan.rules).kept)
         except SampleFileError:  # resuming the phase drops a damaged line
