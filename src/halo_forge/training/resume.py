@@ -106,10 +106,9 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
-    if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
-        old["base"] = new["base"]
-
     changeable = _changeable_fields(paths)
+    if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
+        changeable |= {"base"}
     if _has_corrected_problems(paths, stored, requested):
         changeable |= {*SPLITS, "hashes"}
     if new["cycles"] < sum(is_complete(cycle.root) for cycle in paths.cycles(old["cycles"])):

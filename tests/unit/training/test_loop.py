@@ -695,6 +695,16 @@ def test_another_folders_model_of_the_same_name_needs_the_same_weights(
         check_resumable(place, plan, knows_base=True)
 
 
+def test_a_moved_run_records_where_its_base_is_now(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    plan, place = replace(PLAN, model="base"), begun(tmp_path, done=1)
+    place.plan.write_text(json.dumps(replace(plan, base=tmp_path / "gone").identity()))
+    monkeypatch.chdir(tmp_path)
+    Path("base").mkdir()
+    Path("base/config.json").write_text("{}")
+    claim(place, plan)
+    assert json.loads(place.plan.read_bytes())["base"] == str(Path("base").absolute())
+
+
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     assert stored_defaults(RunPaths(tmp_path)) is None
     place = begun(tmp_path, done=1)
