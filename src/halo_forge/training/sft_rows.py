@@ -303,11 +303,11 @@ def _with_parsed_messages(cell: Any) -> Any:
 
 def _parsed_pair(question: str, answer: Any) -> tuple[Any, Any]:
     """CSV has messages as texts. An answer may be meant as JSON, unless it follows messages or repeats its question."""
-    _refuse_python_syntax(question, "the prompt")
-    if repr(question) in str(answer):
+    asked, turns = parse_if_json(question), _as_messages(parse_if_json(answer))
+    _refuse_python_syntax(asked, "the prompt")
+    if not turns and repr(question) in str(answer):
         _refuse_python_syntax(answer, "the answer")
-    turns = _as_messages(parse_if_json(answer))
-    if _is_message_list(asked := parse_if_json(question)):
+    if _is_message_list(asked):
         return asked, turns or answer
     repeats_question = len(turns) > 1 and any(question in turn.values() for turn in as_objects(turns))
     return question, turns if repeats_question else answer

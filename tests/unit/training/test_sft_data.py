@@ -754,6 +754,8 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
             examples(prompt, "[{'role': 'assistant', 'content': 'a'}]")
     for prompt in (f"{by_pandas} fails. Why?", "[{'role': 'user', 'name': 'Ann'}]"):
         assert examples(prompt, "a") == [(f"[u:{prompt}]", "a|")]
+    assert examples(json.dumps([TURNS[1] | {"content": by_pandas}]), "a") == [(f"[u:{by_pandas}]", "a|")]
+    assert examples("q", json.dumps([TURNS[1], TURNS[2] | {"content": by_pandas}])) == [("[u:q]", f"{by_pandas}|")]
 
 
 def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str]) -> None:
