@@ -263,8 +263,8 @@ def is_blank(value: object) -> bool:
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
     prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
-    if _roles(prompt[:1]) == ["system"] and completion[:1] == prompt[1:2]:  # it lacks only the system prompt
-        completion = prompt[:1] + completion
+    if _roles(prompt[:1]) == ["system"] and len(prompt) > 1 and completion[: len(prompt) - 1] == prompt[1:]:
+        completion = prompt[:1] + completion  # it lacks only the system prompt
     for start in range(1 if _roles(completion[:1]) == ["assistant"] else len(completion)):
         end = start + len(prompt)
         if completion[start:end] == prompt:

@@ -237,6 +237,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"instruction": "q", "Instances": '[{"output": "a"}]'}, [("[u:q]", "a|")]),
         ({"question": "q", "answer": "a", "Answer": "", "id": 1, "ID": 2}, [("[u:q]", "a|")]),
         ({"prompt": TURNS[:2], "completion": TURNS[1:3]}, [("[s:s][u:q]", "a|")]),
+        ({"prompt": [TURNS[0], *TURNS[2:4]], "completion": TURNS[2:3]}, [("[s:s][a:a][u:r]", "a|")]),
         ({"prompt": "<|im_start|>user\nq\n<|im_start|>assistant", "completion": "a"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "<br>"}, [("[u:q]", "<br>|")]),
