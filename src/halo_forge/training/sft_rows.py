@@ -225,12 +225,12 @@ class Row:
 
     def _history(self) -> list[Any]:
         """The messages in Alpaca's pairs of a question and its answer."""
-        if self._columns is not None and not isinstance(parse_if_json(self._cells.get("history")), list):
-            return []  # a table with its own names may mean anything by this one
-        history, turns = parse_if_json(self._take("history")) or [], []
-        for number, pair in enumerate(history if isinstance(history, list) else [history]):
-            if not isinstance(pair, list) or len(pair) != 2:
-                raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
+        history, turns = parse_if_json(self._cells.get("history")) or [], []
+        if not (isinstance(history, list) and all(isinstance(pair, list) and len(pair) == 2 for pair in history)):
+            if self._columns is not None:  # a table with its own names may mean anything by this one
+                return []
+            raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
+        for number, pair in enumerate(history if self._take("history") else []):
             turns += self._turns("user", pair[0], f"history[{number}][0]")
             turns += self._turns("assistant", pair[1], f"history[{number}][1]")
         return turns

@@ -897,5 +897,6 @@ def test_references_that_are_too_long_are_not_blamed_on_the_set(monkeypatch: pyt
         _references(problems, CHAT, 1, print, threading.Event())
 
 
-def test_named_columns_may_stand_beside_another_kind_of_history(file: Callable[..., str]) -> None:
-    assert read_named(file({"ask": "q", "say": "a", "history": "long"}), "ask", "say") == [("[u:q]", "a|")]
+@pytest.mark.parametrize("history", ["long", ["asthma"]])
+def test_named_columns_may_stand_beside_another_kind_of_history(file: Callable[..., str], history: object) -> None:
+    assert read_named(file({"ask": "q", "say": "a", "history": history}), "ask", "say") == [("[u:q]", "a|")]
