@@ -79,7 +79,7 @@ class FromFile:
 
     def _count_of_last_session(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
-        if self._has_old_format or ".json" in Path(self._name).suffixes:  # a list may depend on the set's order
+        if self._has_old_format or ".json" in Path(self._name.lower()).suffixes:  # a list may depend on the set's order
             return None
         match self._stored_file:
             case {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}:

@@ -339,12 +339,13 @@ def test_a_shard_reads_a_list_of_generations_that_covers_the_selection() -> None
     assert [line["task_id"] for line in read_lines("g-2-of-2_results.jsonl")] == ["b"]
 
 
-def test_a_list_of_generations_has_changed_if_the_set_has_another_order() -> None:
-    Path("g.json").write_text('[["echo no"], ["echo ok"]]')
+@pytest.mark.parametrize("name", ["g.json", "G.JSON"])
+def test_a_list_of_generations_has_changed_if_the_set_has_another_order(name: str) -> None:
+    Path(name).write_text('[["echo no"], ["echo ok"]]')
     Path("ids").write_text("a")
-    run(samples_file="g.json", only="ids")
+    run(samples_file=name, only="ids")
     write_problems("ba")
-    assert refusal(run, samples_file="g.json", only="ids") == other_run("samples_file: sample 0 of 'a' has changed")
+    assert refusal(run, samples_file=name, only="ids") == other_run("samples_file: sample 0 of 'a' has changed")
 
 
 def test_verdicts_of_a_changed_file_do_not_count_when_it_is_restored(monkeypatch: pytest.MonkeyPatch) -> None:
