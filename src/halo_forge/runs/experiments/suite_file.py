@@ -24,7 +24,7 @@ from halo_forge.problems import registry
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
-from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.outputs import result_file, safe_name
 from halo_forge.runs.spec import RunSpec, ScoreSettings
 from halo_forge.solvers.program.definition import shipped_programs
 from halo_forge.types.events import Listener, Note, ignore
@@ -80,8 +80,7 @@ class Suite:
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of one model on one benchmark. Unless a server names the model, its entry does."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
-        file_name = re.sub(r"\.run$", "-run", safe_name(model))  # NAME.run.json is a run's record
-        output = self.folder / safe_name(benchmark) / f"{file_name}.json"
+        output = result_file(f"{self.folder}/{safe_name(benchmark)}/", safe_name(model))
         name = {} if self.is_named_by_server(model) else {"model_name": model}
         return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output}, *overrides)
 
