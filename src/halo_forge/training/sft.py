@@ -31,7 +31,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
-from halo_forge.store.ownership import check_movable, declare, set_aside_from
+from halo_forge.store.ownership import Output, check_movable, declare, set_aside_from
 from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, remark_lines
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
@@ -62,9 +62,10 @@ class SftPaths(CyclePaths):
 
     record = property(lambda self: self.root / "sft.json")
 
-    def was_finished(self) -> bool:
-        """Whether a training has ended here. Without ``--fresh``, it is only repeated if its files have changed."""
-        return self.record.exists() or (self.root / done_marker.NAME).exists()
+    def earlier_work(self, spec: SftSpec) -> list[Output]:
+        """What a training has to set aside: the files of a finished one, and with ``--fresh`` those of any."""
+        was_finished = self.record.exists() or (self.root / done_marker.NAME).exists()
+        return training_outputs(self, exports=spec.export is not None) if spec.fresh or was_finished else []
 
 
 def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> TrainingResult:
@@ -128,8 +129,7 @@ def _train(
     paths = SftPaths(Path(spec.output))
     check_writable(paths.root, str(paths.root))
     done_marker.refuse_if_locked(paths.root)
-    if spec.fresh or paths.was_finished():
-        check_movable(paths.root, training_outputs(paths, exports=exporter is not None))
+    check_movable(paths.root, paths.earlier_work(spec))
 
     style = PromptStyle(spec.prompt_style)
     columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None
@@ -152,8 +152,7 @@ def _train(
     try_training(trainer, base, settings, exporter, paths.root, disk)
 
     done_marker.lock_directory(paths.root)
-    if spec.fresh or paths.was_finished():
-        set_aside_from(paths.root, training_outputs(paths, exports=exporter is not None))
+    set_aside_from(paths.root, paths.earlier_work(spec))
     write_examples(paths.examples, examples)
     answers = sum(1 + len(example.masked) for example in examples)  # a masked range lies between two answers
     sequences = "" if answers == len(examples) else f" in {pluralise(len(examples), 'sequence')}"

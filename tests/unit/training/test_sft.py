@@ -371,8 +371,9 @@ def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
     monkeypatch.setattr(Trainer, "train", train)
 
     unused: Any = object()
+    spec = SftSpec(**PLAIN, output=paths.root, export="gguf")
     with pytest.raises(Cancelled):
-        sft._train(SftSpec(**PLAIN, output=paths.root), unused, Path("m"), unused, ignore, threading.Event())
+        sft._train(spec, unused, Path("m"), unused, ignore, threading.Event())
     assert (tmp_path / "sft.old-1/model.gguf").read_text() == "old"
 
 
