@@ -225,12 +225,12 @@ class Row:
 
     def _history(self) -> list[Any]:
         """The messages in Alpaca's pairs of a question and its answer."""
-        if self._columns is not None and not isinstance(parse_if_json(self._cells.get("history")), list):
-            return []  # a table with its own names may mean anything by this one
-        history, turns = parse_if_json(self._take("history")) or [], []
-        for number, pair in enumerate(history if isinstance(history, list) else [history]):
-            if not isinstance(pair, list) or len(pair) != 2:
-                raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
+        history, turns = parse_if_json(self._cells.get("history")) or [], []
+        if not (isinstance(history, list) and all(isinstance(pair, list) and len(pair) == 2 for pair in history)):
+            if self._columns is not None:  # a table with its own names may mean anything by this one
+                return []
+            raise UnreadableRow("'history' must be a list of pairs of a question and its answer")
+        for number, pair in enumerate(history if self._take("history") else []):
             turns += self._turns("user", pair[0], f"history[{number}][0]")
             turns += self._turns("assistant", pair[1], f"history[{number}][1]")
         return turns
@@ -263,8 +263,8 @@ def is_blank(value: object) -> bool:
 def continued(prompt: list[Any], completion: list[Any]) -> list[Any]:
     """The messages of a pair. Answers in the prompt are not learned. The completion may be the whole conversation."""
     prompt, completion = list(map(_message, prompt)), list(map(_message, completion))
-    if _roles(prompt[:1]) == ["system"] and completion[:1] == prompt[1:2]:  # it lacks only the system prompt
-        completion = prompt[:1] + completion
+    if _roles(prompt[:1]) == ["system"] and len(prompt) > 1 and completion[: len(prompt) - 1] == prompt[1:]:
+        completion = prompt[:1] + completion  # it lacks only the system prompt
     for start in range(1 if _roles(completion[:1]) == ["assistant"] else len(completion)):
         end = start + len(prompt)
         if completion[start:end] == prompt:
@@ -303,11 +303,11 @@ def _with_parsed_messages(cell: Any) -> Any:
 
 def _parsed_pair(question: str, answer: Any) -> tuple[Any, Any]:
     """CSV has messages as texts. An answer may be meant as JSON, unless it follows messages or repeats its question."""
-    _refuse_python_syntax(question, "the prompt")
-    if repr(question) in str(answer):
+    asked, turns = parse_if_json(question), _as_messages(parse_if_json(answer))
+    _refuse_python_syntax(asked, "the prompt")
+    if not turns and repr(question) in str(answer):
         _refuse_python_syntax(answer, "the answer")
-    turns = _as_messages(parse_if_json(answer))
-    if _is_message_list(asked := parse_if_json(question)):
+    if _is_message_list(asked):
         return asked, turns or answer
     repeats_question = len(turns) > 1 and any(question in turn.values() for turn in as_objects(turns))
     return question, turns if repeats_question else answer

@@ -293,6 +293,22 @@ def test_failed_requests_are_not_repeated_if_new_options_keep_samples(
     ours.draw(1)
     assert not specs
 
+    RunFiles.of(ours.paths.cycle(1).samples).pending.touch()  # they were being repeated, and that was stopped
+    monkeypatch.setattr(Cycles, "_rounds", lambda *_: None)
+    ours.draw(1)
+    assert len(specs) == 1
+
+
+def test_samples_of_an_earlier_version_are_judged_again_before_they_are_selected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    specs, ours = executed(monkeypatch, missing=0), cycles(replace(PLAN, revision=1), tmp_path)
+    files = RunFiles.of(drawn(tmp_path, kept=0, unscored=1))
+    renamed = candidate("line-1", 0)
+    files.samples.write_bytes(encode_judged(JudgedSample(renamed.sample, renamed.verdict, Times())))
+    replace(ours, runner=replace(ours.runner, rejudges_earlier=True)).draw(1)
+    assert len(specs) == 1
+
 
 def test_a_deleted_model_learns_what_the_current_rules_select(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = cycles(PLAN, tmp_path)
@@ -679,6 +695,16 @@ def test_another_folders_model_of_the_same_name_needs_the_same_weights(
         weights.write_bytes(weights.read_bytes()[:-4] + b"else")
     with nullcontext() if is_copy else pytest.raises(StoreError, match=r"\(base: "):
         check_resumable(place, plan, knows_base=True)
+
+
+def test_a_moved_run_records_where_its_base_is_now(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    plan, place = replace(PLAN, model="base"), begun(tmp_path, done=1)
+    place.plan.write_text(json.dumps(replace(plan, base=tmp_path / "gone").identity()))
+    monkeypatch.chdir(tmp_path)
+    Path("base").mkdir()
+    Path("base/config.json").write_text("{}")
+    claim(place, plan)
+    assert json.loads(place.plan.read_bytes())["base"] == str(Path("base").absolute())
 
 
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:

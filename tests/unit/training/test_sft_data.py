@@ -237,6 +237,7 @@ def chatml(*turns: dict[str, str]) -> str:
         ({"instruction": "q", "Instances": '[{"output": "a"}]'}, [("[u:q]", "a|")]),
         ({"question": "q", "answer": "a", "Answer": "", "id": 1, "ID": 2}, [("[u:q]", "a|")]),
         ({"prompt": TURNS[:2], "completion": TURNS[1:3]}, [("[s:s][u:q]", "a|")]),
+        ({"prompt": [TURNS[0], *TURNS[2:4]], "completion": TURNS[2:3]}, [("[s:s][a:a][u:r]", "a|")]),
         ({"prompt": "<|im_start|>user\nq\n<|im_start|>assistant", "completion": "a"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>"}, [("[u:q]", "a|")]),
         ({"prompt": chatml(TURNS[1]), "completion": "a<|im_end|>\n<|endoftext|>"}, [("[u:q]", "a|")]),
@@ -756,6 +757,8 @@ def test_lists_of_messages_are_read_from_the_texts_of_a_csv_file(tmp_path: Path)
             examples(prompt, "[{'role': 'assistant', 'content': 'a'}]")
     for prompt in (f"{by_pandas} fails. Why?", "[{'role': 'user', 'name': 'Ann'}]"):
         assert examples(prompt, "a") == [(f"[u:{prompt}]", "a|")]
+    assert examples(json.dumps([TURNS[1] | {"content": by_pandas}]), "a") == [(f"[u:{by_pandas}]", "a|")]
+    assert examples("q", json.dumps([TURNS[1], TURNS[2] | {"content": by_pandas}])) == [("[u:q]", f"{by_pandas}|")]
 
 
 def test_an_end_token_before_a_line_break_is_not_doubled(file: Callable[..., str]) -> None:
@@ -901,5 +904,6 @@ def test_references_that_are_too_long_are_not_blamed_on_the_set(monkeypatch: pyt
         _references(problems, CHAT, 1, print, threading.Event())
 
 
-def test_named_columns_may_stand_beside_another_kind_of_history(file: Callable[..., str]) -> None:
-    assert read_named(file({"ask": "q", "say": "a", "history": "long"}), "ask", "say") == [("[u:q]", "a|")]
+@pytest.mark.parametrize("history", ["long", ["asthma"]])
+def test_named_columns_may_stand_beside_another_kind_of_history(file: Callable[..., str], history: object) -> None:
+    assert read_named(file({"ask": "q", "say": "a", "history": history}), "ask", "say") == [("[u:q]", "a|")]
