@@ -61,7 +61,7 @@ def _code_in(problem: Problem, text: str) -> str:
 def _as_continuation(prompt: str, body: str) -> str:
     """A function's body. Its prompt may end before the line break, or after the first line's indentation."""
     last_line = prompt.rpartition("\n")[2]
-    needs_line_break = last_line.rstrip().endswith((":", '"""', "'''")) and body.startswith(("  ", "\t"))
+    needs_line_break = last_line.strip() and body.startswith(("  ", "\t"))
     return f"\n{body}" if needs_line_break else body.removeprefix(last_line)
 
 

@@ -249,7 +249,7 @@ def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, t
     assert (answer and answer.text) == text
 
 
-@pytest.mark.parametrize("head", ["def f():", 'def f():\n    """One."""'])
+@pytest.mark.parametrize("head", ["def f():", 'def f():\n    """One."""', "def f():\n    # One", "def f():\n    y = 2"])
 @pytest.mark.parametrize("end", ["", "\n", "\n    "])
 def test_a_body_fits_wherever_its_prompt_ends(head: str, end: str) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
