@@ -37,7 +37,7 @@ def as_answer(problem: Problem, tokenizer: PromptTokenizer) -> Sample | None:
     is_bare = SampleForm.COMPLETION in (form, problem.solution_form) and program.startswith(prompt)
     code = program if is_bare else _code_in(problem, program)
     if tokenizer.style is PromptStyle.CHAT:
-        has_code_block = code != program and ("```" in program or program.lstrip().startswith("~~~"))
+        has_code_block = program.count("```") > code.count("```") or program.lstrip().startswith("~~~")
         text = program if has_code_block else _in_code_block(problem, code)
     elif with_answer_language(problem, Sample(problem.id, 0, program)) is not problem:
         return None  # the prompt has chosen another language

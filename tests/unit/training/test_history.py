@@ -209,7 +209,7 @@ def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, 
 @pytest.mark.parametrize(("style", "text"), [(PromptStyle.CHAT, "```python\n%s\n```"), (PromptStyle.COMPLETION, "%s")])
 def test_the_text_around_a_reference_is_not_learned_as_code(solution: str, style: PromptStyle, text: str) -> None:
     tokenizer: Any = SimpleNamespace(style=style, settings=None)
-    code = 'def f():\n    """One\n    ~~~\n    """\n    return 1'
+    code = 'def f():\n    """One ```\n    ~~~\n    """\n    return 1'
     answer = as_answer(Problem("p", "Write f.", Language.PYTHON, solution=solution % code), tokenizer)
     assert (answer and answer.text) == text % code
 
