@@ -73,7 +73,8 @@ def _link_target(result: Result) -> str:
 
 
 def _is_base(result: Result) -> bool:
-    return BASE in (result.name, result.model, PurePath(_model_path(result)).name, PurePath(_file_path(result)).name)
+    paths = (_model_path(result), _file_path(result), _link_target(result))
+    return BASE in (result.name, result.model, *(PurePath(path).name for path in paths))
 
 
 def _numbers_from_steps(results: Sequence[Result]) -> list[int | None]:

@@ -405,6 +405,13 @@ def test_a_link_to_a_stage_does_not_become_the_baseline() -> None:
     assert gathered(["r"])[0] == ["sft", "cycle_1", "cycle_2"]
 
 
+def test_a_base_that_is_read_through_a_link_is_the_baseline() -> None:
+    write("r/checkpoint-1", "r/checkpoint-2")
+    write_result(Path("r/start/base.json"), COUNTS, **{"run.model": {"name": "qwen"}})
+    Path("r/first.json").symlink_to("start/base.json")
+    assert gathered(["r"])[0] == ["qwen", "checkpoint-1", "checkpoint-2"]
+
+
 def test_a_result_that_is_also_in_a_named_folder_counts_once() -> None:
     base, _ = load_results(write("r/base", "r/new")).results
     assert [found.name for found in gather([base, "r"]).results] == ["base", "new"]
