@@ -50,7 +50,8 @@ def is_decision(results: Sequence[Result]) -> bool:
 
 def in_training_order(results: Sequence[Result]) -> list[Result]:
     """The results with the stages of a training in their order. All other results keep their positions."""
-    if is_decision(results):  # the user chose its baseline
+    baselines = {result.model for result in results if result.setting("looks", "role") == "baseline"}
+    if is_decision(results) and len(baselines) == 1:  # the user chose it
         return list(results)
     numbers = stage_numbers(results)
     stages = sorted((number, position) for position, number in enumerate(numbers) if number is not None)

@@ -392,6 +392,14 @@ def test_decisions_on_several_benchmarks_keep_their_baseline() -> None:
     assert compare(["r"], require="better").baseline == "z"
 
 
+def test_the_stages_of_decisions_with_different_baselines_are_sorted() -> None:
+    for folder, names in {"a": ("cycle_1", "cycle_2"), "b": ("sft", "cycle_1")}.items():
+        for name, role in zip(names, ("baseline", "candidate"), strict=True):
+            settings = {"run.looks": {"role": role}, "run.model": {"name": name, "source": f"models/{name}"}}
+            write_result(Path(f"r/{folder}/{name}.json"), COUNTS, **settings)
+    assert gathered(["r"])[0] == ["b/sft", "a/cycle_1", "b/cycle_1", "a/cycle_2"]
+
+
 def test_the_stages_in_a_folder_are_sorted_beside_files_that_keep_their_places() -> None:
     *_, other = write("r/cycle_1", "r/sft", "other")
     assert gathered(["r", other])[0] == ["sft", "cycle_1", "other"]
