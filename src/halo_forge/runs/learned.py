@@ -62,7 +62,16 @@ def _learned_in_cycle(cycle: Path) -> list[Fingerprint]:
         problems = intact_lines(first / "samples.problems.jsonl", decode_line)
         hashes = {name: [count["hash"]] for name, count in counts.items()}  # only of problems with a verdict
         learned = (row for row in problems if row["id"] in ids)
-        return [Fingerprint.of_text(row["prompt"], *hashes.get(row["id"], ())) for row in learned]
+        return _inherited(cycle) + [Fingerprint.of_text(row["prompt"], *hashes.get(row["id"], ())) for row in learned]
+    return []
+
+
+def _inherited(cycle: Path) -> list[Fingerprint]:
+    """With ``--continue``, a cycle's training started from the previous cycle's model."""
+    with suppress(OSError, ValueError, LookupError):
+        if decode_line(cycle.with_name("plan.json").read_bytes())["go_on"]:
+            number = int(cycle.name.removeprefix("cycle_"))
+            return _learned_in_cycle(cycle.with_name(f"cycle_{number - 1}"))
     return []
 
 

@@ -180,6 +180,18 @@ def test_a_model_of_version_1_1_has_also_learned_problems_without_a_verdict_in_c
     assert len(learned_at(cycle / "final_model")) == 6
 
 
+@pytest.mark.parametrize(("continues", "count"), [(True, 6), (False, 1)])
+def test_a_continued_model_of_version_1_1_has_learned_what_earlier_cycles_kept(
+    tmp_path: Path, continues: bool, count: int
+) -> None:
+    shutil.copytree(EARLIER / "training/cycle_1", tmp_path / "cycle_1")
+    cycle = Path(shutil.copytree(tmp_path / "cycle_1", tmp_path / "cycle_2"))
+    (cycle / "selection.json").write_text(json.dumps({"per_problem": {"figs": 1}}))
+    (tmp_path / "plan.json").write_text(json.dumps({"go_on": continues}))
+    problems = load_problems(str(EARLIER / "numbers.jsonl")).problems
+    assert len(among(problems, learned_at(cycle / "final_model"))) == count
+
+
 @pytest.mark.parametrize(
     ("solution", "is_program"),
     [
