@@ -395,6 +395,14 @@ def test_decisions_on_several_benchmarks_keep_their_baseline() -> None:
     assert compare(["r"], require="better").baseline == "z"
 
 
+def test_the_stages_of_decisions_with_different_baselines_are_sorted() -> None:
+    for folder, names in {"a": ("cycle_1", "cycle_2"), "b": ("sft", "cycle_1")}.items():
+        for name, role in zip(names, ("baseline", "candidate"), strict=True):
+            settings = {"run.looks": {"role": role}, "run.model": {"name": name, "source": f"models/{name}"}}
+            write_result(Path(f"r/{folder}/{name}.json"), COUNTS, **settings)
+    assert gathered(["r"])[0] == ["b/sft", "a/cycle_1", "b/cycle_1", "a/cycle_2"]
+
+
 def test_the_stages_in_a_folder_are_sorted_beside_files_that_keep_their_places() -> None:
     *_, other = write("r/cycle_1", "r/sft", "other")
     assert gathered(["r", other])[0] == ["sft", "cycle_1", "other"]
@@ -406,6 +414,13 @@ def test_a_link_to_a_stage_does_not_become_the_baseline() -> None:
     write("r/cycle_1", "r/cycle_2", "r/sft")
     Path("r/best.json").symlink_to("cycle_2.json")
     assert gathered(["r"])[0] == ["sft", "cycle_1", "cycle_2"]
+
+
+def test_a_base_that_is_read_through_a_link_is_the_baseline() -> None:
+    write("r/checkpoint-1", "r/checkpoint-2")
+    write_result(Path("r/start/base.json"), COUNTS, **{"run.model": {"name": "qwen"}})
+    Path("r/first.json").symlink_to("start/base.json")
+    assert gathered(["r"])[0] == ["qwen", "checkpoint-1", "checkpoint-2"]
 
 
 def test_a_result_that_is_also_in_a_named_folder_counts_once() -> None:

@@ -180,6 +180,18 @@ def test_a_model_of_version_1_1_has_also_learned_problems_without_a_verdict_in_c
     assert len(learned_at(cycle / "final_model")) == 6
 
 
+@pytest.mark.parametrize(("continues", "count"), [(True, 6), (False, 1)])
+def test_a_continued_model_of_version_1_1_has_learned_what_earlier_cycles_kept(
+    tmp_path: Path, continues: bool, count: int
+) -> None:
+    shutil.copytree(EARLIER / "training/cycle_1", tmp_path / "cycle_1")
+    cycle = Path(shutil.copytree(tmp_path / "cycle_1", tmp_path / "cycle_2"))
+    (cycle / "selection.json").write_text(json.dumps({"per_problem": {"figs": 1}}))
+    (tmp_path / "plan.json").write_text(json.dumps({"go_on": continues}))
+    problems = load_problems(str(EARLIER / "numbers.jsonl")).problems
+    assert len(among(problems, learned_at(cycle / "final_model"))) == count
+
+
 @pytest.mark.parametrize(
     ("solution", "is_program"),
     [
@@ -209,7 +221,7 @@ def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, 
 @pytest.mark.parametrize(("style", "text"), [(PromptStyle.CHAT, "```python\n%s\n```"), (PromptStyle.COMPLETION, "%s")])
 def test_the_text_around_a_reference_is_not_learned_as_code(solution: str, style: PromptStyle, text: str) -> None:
     tokenizer: Any = SimpleNamespace(style=style, settings=None)
-    code = 'def f():\n    """One\n    ~~~\n    """\n    return 1'
+    code = 'def f():\n    """One ```\n    ~~~\n    """\n    return 1'
     answer = as_answer(Problem("p", "Write f.", Language.PYTHON, solution=solution % code), tokenizer)
     assert (answer and answer.text) == text % code
 
@@ -249,7 +261,7 @@ def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, t
     assert (answer and answer.text) == text
 
 
-@pytest.mark.parametrize("head", ["def f():", 'def f():\n    """One."""'])
+@pytest.mark.parametrize("head", ["def f():", 'def f():\n    """One."""', "def f():\n    # One", "def f():\n    y = 2"])
 @pytest.mark.parametrize("end", ["", "\n", "\n    "])
 def test_a_body_fits_wherever_its_prompt_ends(head: str, end: str) -> None:
     tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
