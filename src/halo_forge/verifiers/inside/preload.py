@@ -33,10 +33,8 @@ import typing
 from . import remote, wire
 
 
-def load_programs(variable: str, *others: str) -> None:
+def load_programs(*others: str) -> None:
     """Import halo-forge's sandbox programs and the modules `others` into the zygote, so that its forks have them.
-
-    The environment variable `variable`, which was meant only for the zygote, is removed.
 
     This is the last step before the zygote forks.
     """
@@ -48,4 +46,3 @@ def load_programs(variable: str, *others: str) -> None:
         __import__(f"{__package__}.{name}")
     warmup.warm_up()
     exiting.quick_exit.enable()
-    os.environ.pop(variable, None)

@@ -26,7 +26,6 @@ from halo_forge.sandbox.zygote.archive import zipped
 from halo_forge.verifiers.python import describe
 from halo_forge.verifiers.python.shipped import (
     ARCHIVE,
-    BIND_NOW,
     START,
     START_ZYGOTE,
     VISIBLE_INSIDE,
@@ -100,7 +99,7 @@ class Interpreter:
             limits=ZYGOTE_LIMITS,
             files={ARCHIVE: self.archive},
             read_only=self.read_only,
-            env={**self.env, BIND_NOW: "1"},
+            env=self.env,
         )
         return Zygote(start, replaces=(*python, START), server=("serve",), client=("candidate",))
 

@@ -30,11 +30,6 @@ _PYTEST_PACKAGES = ("pytest", "_pytest", "py", "pluggy", "iniconfig", "packaging
 _LEXERS, _NEEDED_LEXERS = PurePath("pygments", "lexers"), ("__init__", "_mapping", "diff", "python")
 
 ARCHIVE = "inside.zip"
-BIND_NOW = "LD_BIND_NOW"
-"""The environment variable that makes the zygote resolve all dynamic symbols at start, so that forks need not.
-
-Forks do not see it.
-"""
 START = (
     f"import sys; sys.path[0] = '{ARCHIVE}'; from {_PACKAGE}.entry import entry; del sys.path[0]; "
     "words = sys.argv[1:]; del sys.argv[1:]; entry(words[0])(words)"
@@ -47,7 +42,7 @@ START_ZYGOTE = (  # defines the same global names as START
     "import sys; __import__('gc').disable(); "  # start-up leaves too little garbage to be worth collecting
     f"sys.path[0] = '{ARCHIVE}'; __import__('{_PACKAGE}.preload'); "
     f"from {_PACKAGE}.entry import entry; __import__('{_PACKAGE}.candidate'); __import__('zygote.forking'); "
-    f"__import__('{_PACKAGE}.preload').preload.load_programs('{BIND_NOW}', *sys.argv[1:-1]); del sys.path[0]; "
+    f"__import__('{_PACKAGE}.preload').preload.load_programs(*sys.argv[1:-1]); del sys.path[0]; "
     "words = sys.modules['zygote.forking']"
     f".wait_for_job(int(sys.argv.pop())); entry(words[0])(words)"
 )
@@ -125,7 +120,7 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
         prefixes = install_prefix(interpreter)
     except ToolchainError:
         return None
-    sandbox_python, mounts, env = interpreter, {}, {BIND_NOW: "1"}
+    sandbox_python, mounts, env = interpreter, {}, {"LD_BIND_NOW": "1"}  # so that forks need not resolve symbols
     # There is one prefix if Python is outside /usr, else none. Programs do not see it: in forks its mount is empty.
     for prefix in prefixes:
         mounts[_EXECUTOR_PYTHON_DIR] = prefix
