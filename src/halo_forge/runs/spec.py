@@ -367,7 +367,7 @@ class RunSpec(RunSettings, frozen=True):
         is_scripted = str(self.model).startswith(SCRIPTED)  # a scripted model replays answers, and can't be an agent
         if self.agent is None and not is_scripted and any(problem.needs_agent for problem in problems):
             self._refuse_single_answer_settings("leave it out, or add --no-agent")
-            return RunSpec(**{**dict(self), "agent": True})
+            return type(self)(**{**dict(self), "agent": True})
         return self
 
     def _for_fim(self, problems: Sequence[Problem]) -> RunSpec:
@@ -385,7 +385,7 @@ class RunSpec(RunSettings, frozen=True):
         is_one_line = all(p.solution is not None and "\n" not in p.solution.rstrip() for p in problems)
         if self.max_tokens is None and is_one_line and not any(p.is_tree for p in problems):
             defaults["max_tokens"] = ONE_LINE_MAX_TOKENS
-        return RunSpec(**{**dict(self), **defaults})
+        return type(self)(**{**dict(self), **defaults})
 
     @property
     def inputs(self) -> list[str]:

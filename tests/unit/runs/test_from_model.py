@@ -403,7 +403,11 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
 
 
 @pytest.mark.parametrize(("kind", "kept"), [(RunSpec, [("a", 1), ("b", 0), ("b", 1)]), (StageSpec, [])])
-def test_only_a_decision_reopens_refused_samples_that_are_not_requested(kind: type[RunSpec], kept: list[Any]) -> None:
+@pytest.mark.parametrize("suffix", [None, "\n"])
+def test_only_a_decision_reopens_refused_samples_that_are_not_requested(
+    kind: type[RunSpec], kept: list[Any], suffix: str | None
+) -> None:
+    write_problems("ab", suffix=suffix)
     run()
     write_lines("r.samples.jsonl", [line | {"refusal": "No."} for line in read_lines("r.samples.jsonl")])
     execute(kind(**spec(retry_refused=True, limit=1, samples=1).given()), Events(), threading.Event())
