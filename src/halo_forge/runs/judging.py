@@ -25,6 +25,7 @@ from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore
 from halo_forge.store.lines import decode_line, intact_lines
+from halo_forge.store.ownership import read_document
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
@@ -142,6 +143,14 @@ class Judging:
                 run["cluster"]["commands"] = commands
 
         return {**run, "halo_forge": __version__, "python": platform.python_version(), "platform": platform.platform()}
+
+
+def with_cluster_of_result(files: RunFiles, identity: JSONObject) -> JSONObject:
+    """Complete the `identity` of a merge or of an earlier version's run, where only the result may name a cluster."""
+    with contextlib.suppress(OSError, ValueError, LookupError, TypeError):
+        if not files.pending.exists() and "cluster" in read_document(files.result)["run"]:  # else it may be outdated
+            return {**identity, "sandbox": identity["sandbox"] | {_ON_CLUSTER: True}}
+    return identity
 
 
 @contextlib.contextmanager

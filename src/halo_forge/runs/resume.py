@@ -21,6 +21,7 @@ from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
+from halo_forge.runs.judging import with_cluster_of_result
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec, StageSpec
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
@@ -174,6 +175,7 @@ class Resumption:
         keeps_verdicts = not self.rejudges and _has_verdicts(files)
         if keeps_verdicts:
             _check_same_verdicts(files, resumed, requested, hashes)
+            resumed = with_cluster_of_result(files, resumed)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
         if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes

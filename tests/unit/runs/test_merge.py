@@ -472,3 +472,10 @@ def test_a_shard_without_its_predictions_keeps_the_name_of_its_own_model(monkeyp
     monkeypatch.setattr("halo_forge.runs.merge.deliver", lambda result, *_, **keys: names.update(keys) or result)
     merged()
     assert names["model_names"] == {"a": "A", "b": "B"}
+
+
+def test_a_run_whose_result_alone_names_a_cluster_keeps_it_until_it_is_judged_again() -> None:
+    run_shards(samples=1)
+    edit("parts/2.json", "run", "cluster", to={"machines": {"node": 1}})
+    merged(output="r.json")
+    assert ["cluster" in run(rejudge=rejudge)[0].run for rejudge in (False, True, False)] == [True, False, False]
