@@ -11,6 +11,7 @@ from itertools import groupby, pairwise
 from operator import itemgetter
 
 from halo_forge._util.files import stem
+from halo_forge._util.privacy import with_home
 from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
@@ -245,9 +246,7 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
             raise ResultFileError(f"{both} are parts of different problems, or of different choices of them")
 
         changes = differences(_summary_settings(first), _summary_settings(shard))
-        # A result may be newer than its companion files. Its model has a name for display, which may differ.
-        stated = ({**part.result.run, "model": None} for part in (first, shard))
-        changes += run_differences(merged, shard.identity) or run_differences(*stated)
+        changes += run_differences(merged, shard.identity) or _stated_differences(first.result, shard.result)
         weights = compare_fingerprints(*((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity)))
         if weights.match is Match.OTHER:
             changes.append(f"its server had other weights: {weights.observed}")
@@ -259,6 +258,12 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
                 f"the server of part {shard.number} may have had another model: {weights.observed}"
             )
     return merged
+
+
+def _stated_differences(*results: Result) -> list[str]:
+    """How the settings in two results differ. A result may be newer than its companion files."""
+    changes = run_differences(*({**result.run, "model": None} for result in results))  # its name may differ
+    return [change for change in changes if with_home(change) == change]  # each machine hides its own paths
 
 
 def _summary_settings(shard: _ShardResult) -> JSONObject:

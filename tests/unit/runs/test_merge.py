@@ -479,3 +479,9 @@ def test_a_run_whose_result_alone_names_a_cluster_keeps_it_until_it_is_judged_ag
     edit("parts/2.json", "run", "cluster", to={"machines": {"node": 1}})
     merged(output="r.json")
     assert ["cluster" in run(rejudge=rejudge)[0].run for rejudge in (False, True, False)] == [True, False, False]
+
+
+def test_shards_of_machines_with_other_home_directories_are_merged() -> None:
+    run_shards(samples=1, system_prompt="See /home/ada/include.")
+    edit("parts/1.json", "run", "sampling", "system_prompt", to="See ~/include.")
+    assert merged().total == 2
