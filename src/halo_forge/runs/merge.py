@@ -247,12 +247,15 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
 
         changes = differences(_summary_settings(first), _summary_settings(shard))
         changes += run_differences(merged, shard.identity) or _stated_differences(first.result, shard.result)
-        weights = compare_fingerprints(*((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity)))
+        known, fingerprint = ((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity))
+        weights = compare_fingerprints(known, fingerprint)
         if weights.match is Match.OTHER:
             changes.append(f"its server had other weights: {weights.observed}")
         if changes:
             raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
         merged = _combined([merged, shard.identity])
+        if fingerprint and not known:  # so that the later shards are compared with it
+            merged["model"][FINGERPRINT] = fingerprint
         if weights.match is Match.UNSURE:
             merged["model"][WEIGHTS_WARNING] = (
                 f"the server of part {shard.number} may have had another model: {weights.observed}"

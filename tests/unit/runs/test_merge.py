@@ -485,3 +485,13 @@ def test_shards_of_machines_with_other_home_directories_are_merged() -> None:
     run_shards(samples=1, system_prompt="See /home/ada/include.")
     edit("parts/1.json", "run", "sampling", "system_prompt", to="See ~/include.")
     assert merged().total == 2
+
+
+def test_the_weights_of_later_shards_are_compared_if_the_first_has_no_fingerprint() -> None:
+    write_problems("abc")
+    write_answers(a=[NO_CODE], b=[NO_CODE], c=[NO_CODE])
+    for number in (1, 2, 3):
+        run(shard=f"{number}/3", output=f"parts/{number}.json", samples=1)
+    for number in (2, 3):
+        edit(f"parts/{number}.run.json", "model", "fingerprint", to={"digest": str(number)})
+    assert refusal(merged, "parts").endswith("its server had other weights: Ollama's digest of the model differs")
