@@ -295,7 +295,8 @@ def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener:
     verifier = shards[0].identity["verifier"]
     problems = adapt_to_verifier(in_language_of(verifier, problems), verifier, listener)
     if any(problem.hash != judged.get(problem.id) for problem in problems.problems):
-        raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
+        what = f"the problems of {quote_path(source)} have changed, or this version reads them differently"
+        raise ResultFileError(f"{what}; {advice}, or run the command of each shard again")
     return problems
 
 

@@ -110,7 +110,8 @@ def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_pla
 
     write_problems("ab", prompt="Other.")
     advice = "name the set that was judged with --prompts"
-    assert refusal(merged) == f"the problems of p.jsonl have changed since they were judged; {advice}"
+    what = "the problems of p.jsonl have changed, or this version reads them differently"
+    assert refusal(merged) == f"{what}; {advice}, or run the command of each shard again"
 
 
 def test_the_machines_of_all_shards_are_recorded(monkeypatch: pytest.MonkeyPatch) -> None:
