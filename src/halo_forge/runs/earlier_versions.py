@@ -119,7 +119,7 @@ def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, s
     if type(count) is not int or count < 1:
         return no_match
     candidates, predates_run = [problems.limited(count)], False
-    if isinstance(path := spec.prompts, str):
+    if isinstance(path := spec.prompts, str) and not Path(path).is_fifo():  # reading a pipe again would block
         predates_run = os.path.isfile(path) and os.stat(path).st_mtime_ns < files.run.stat().st_mtime_ns
         with contextlib.suppress(UserError):  # the file has changed since then
             candidates.append(load_problems(path, count))  # the current selection may differ from the stored one

@@ -305,6 +305,12 @@ def test_a_run_of_the_first_format_gets_a_hash_for_each_problem_also_from_rows()
     assert (store.identity, list(store.judged_keys)) == (identity_of(problems), [("a", 0)])
 
 
+def test_a_run_of_the_first_format_does_not_read_a_pipe_twice() -> None:
+    store_first_format(problems := load_problems("p.jsonl"))
+    os.mkfifo("pipe")
+    assert list(resumed(problems, prompts="pipe")[0].judged_keys) == [("a", 0)]
+
+
 def test_the_first_format_keeps_its_texts_if_the_problems_are_selected_in_another_order() -> None:
     write_problems("ab", id=None)
     store_first_format(load_problems("p.jsonl", 1))
