@@ -102,6 +102,8 @@ class Workload:
         return Precision(benchmark, len(self.problems), half_width(observations), difference)
 
     def _is_greedy(self, problem: Problem) -> bool:
+        if callable(self.spec.model):  # it gets no sampling settings, not even a problem's own
+            return self.spec.greedy
         sampling = self.sampling.of(problem)
         server_decides = problem.sampling.temperature is None and "temperature" in (sampling.left_to_server or ())
         return sampling.top_k == 1 or (sampling.temperature == 0 and not server_decides)

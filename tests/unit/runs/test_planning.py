@@ -210,6 +210,8 @@ def test_a_group_is_one_observation_and_greedy_samples_are_one_sample() -> None:
     work = workload(*problems, protocol="evalplus", sampling="model")
     by_server = replace(work, sampling=replace(work.sampling, left_to_server=("temperature",)))
     assert by_server.precision("set", 0.01) == expected
+    cold = [replace(problem, sampling=SamplingOverrides(temperature=0)) for problem in problems]
+    assert workload(*cold, model=str, max_tokens=None).precision("set", 0.01) == expected  # a function ignores it
 
     one_group = workload(*problems[:3])
     shown = repr(DryRun((plan_of(one_group),), (one_group.precision("set"),)))
