@@ -28,8 +28,11 @@ def test_an_answer_that_was_stopped_after_its_code_is_whole(finish: FinishReason
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "sft") == reason
 
 
-def test_an_answer_with_half_a_surrogate_pair_is_dropped_before_it_can_displace_its_duplicate() -> None:
-    judged = JudgedSample(Sample("p", 0, "print(1)  # \ud83d"), Verdict("p", 0, Outcome.ACCEPTED, True), Times())
+@pytest.mark.parametrize(("text", "reasoning"), [("print(1)  # \ud83d", None), ("print(1)", "\ud83d")])
+def test_an_answer_with_half_a_surrogate_pair_is_dropped_before_it_can_displace_its_duplicate(
+    text: str, reasoning: str | None
+) -> None:
+    judged = JudgedSample(Sample("p", 0, text, reasoning=reasoning), Verdict("p", 0, Outcome.ACCEPTED, True), Times())
     assert _why_unusable(Problem("p", "Print 1.", Language.PYTHON), judged, 1, "sft") == "not valid Unicode"
 
 

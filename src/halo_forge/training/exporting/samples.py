@@ -208,7 +208,7 @@ def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_f
         return "a patch without the conversation that led to it"
     if sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE, FinishReason.UNKNOWN):
         return Dropped.CUT_OFF
-    if re.search("[\ud800-\udfff]", sample.text):  # dropped now, so that it displaces no duplicate
+    if re.search("[\ud800-\udfff]", f"{sample.text}{sample.reasoning}"):  # now, so that it displaces no duplicate
         return "not valid Unicode"
     if export_format == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
