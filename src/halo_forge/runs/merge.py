@@ -98,7 +98,7 @@ class _ShardResult:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
 
         # The run may have been started again since the result was written, with other problems or a longer file.
-        hashes = identity.get("problems", {}).get("hashes", {})
+        hashes = stored_hashes(identity)["hashes"]
         counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
         has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
         has_all_problems = len(ids) == result.setting("problems", "count")
