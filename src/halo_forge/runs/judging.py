@@ -127,10 +127,9 @@ class Judging:
 
     def settings(self, identity: JSONObject, ks: tuple[int, ...], stored_sandbox: JSONObject) -> JSONObject:
         """The ``run`` section of the result file: the identity, and further details for readers."""
-        tiers, sandbox = tiers_of(stored_sandbox), stored_sandbox
-        if self.sandbox.tier.value in tiers:  # otherwise this sandbox has judged nothing
+        sandbox = {key: value for key, value in stored_sandbox.items() if key != _ON_CLUSTER}
+        if self.sandbox.tier.value in (tiers := tiers_of(sandbox)):  # otherwise this sandbox has judged nothing
             sandbox = with_tiers({"tier": self.sandbox.tier.value, "description": self.sandbox.description}, tiers)
-        sandbox = {key: value for key, value in sandbox.items() if key != _ON_CLUSTER}
         run: JSONObject = {**identity, "k": list(ks), "sandbox": sandbox, "workers": self.workers}
         if self.problems.revision is not None:
             run["problems"] = {**run["problems"], "source": self.problems.source, "revision": self.problems.revision}
@@ -201,9 +200,8 @@ def open_judging(
         special_judge.prepare(problems.problems)
         check_frameworks(opened.tasks.programs, problems.problems)
         workers = settings.worker_count
-        builds_locally = settings.cluster is None
         to_set_up = [problem for problem in problems.problems if answered is None or problem.id in answered]
-        set_up = opened.tasks.set_up(to_set_up, listener, builds=builds_locally, dry_run=dry_run)
+        set_up = opened.tasks.set_up(to_set_up, listener, builds=settings.cluster is None, dry_run=dry_run)
         is_shard = isinstance(settings, ScoreSettings) and settings.shard is not None and not for_trainer
         problems = mark_unjudgeable(problems, set_up.faults, allow_all=is_shard)  # merge needs a result of each shard
         versions = {**tools, **set_up.versions}
