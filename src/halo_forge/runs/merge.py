@@ -11,6 +11,7 @@ from itertools import groupby, pairwise
 from operator import itemgetter
 
 from halo_forge._util.files import stem
+from halo_forge._util.privacy import with_home
 from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
@@ -97,7 +98,7 @@ class _ShardResult:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
 
         # The run may have been started again since the result was written, with other problems or a longer file.
-        hashes = identity.get("problems", {}).get("hashes", {})
+        hashes = stored_hashes(identity)["hashes"]
         counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
         has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
         has_all_problems = len(ids) == result.setting("problems", "count")
@@ -245,20 +246,27 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
             raise ResultFileError(f"{both} are parts of different problems, or of different choices of them")
 
         changes = differences(_summary_settings(first), _summary_settings(shard))
-        # A result may be newer than its companion files. Its model has a name for display, which may differ.
-        stated = ({**part.result.run, "model": None} for part in (first, shard))
-        changes += run_differences(merged, shard.identity) or run_differences(*stated)
-        weights = compare_fingerprints(*((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity)))
+        changes += run_differences(merged, shard.identity) or _stated_differences(first.result, shard.result)
+        known, fingerprint = ((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity))
+        weights = compare_fingerprints(known, fingerprint)
         if weights.match is Match.OTHER:
             changes.append(f"its server had other weights: {weights.observed}")
         if changes:
             raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
         merged = _combined([merged, shard.identity])
+        if fingerprint and not known:  # so that the later shards are compared with it
+            merged["model"][FINGERPRINT] = fingerprint
         if weights.match is Match.UNSURE:
             merged["model"][WEIGHTS_WARNING] = (
                 f"the server of part {shard.number} may have had another model: {weights.observed}"
             )
     return merged
+
+
+def _stated_differences(*results: Result) -> list[str]:
+    """How the settings in two results differ. A result may be newer than its companion files."""
+    changes = run_differences(*({**result.run, "model": None} for result in results))  # its name may differ
+    return [change for change in changes if with_home(change) == change]  # each machine hides its own paths
 
 
 def _summary_settings(shard: _ShardResult) -> JSONObject:
@@ -287,7 +295,8 @@ def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener:
     verifier = shards[0].identity["verifier"]
     problems = adapt_to_verifier(in_language_of(verifier, problems), verifier, listener)
     if any(problem.hash != judged.get(problem.id) for problem in problems.problems):
-        raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
+        what = f"the problems of {quote_path(source)} have changed, or this version reads them differently"
+        raise ResultFileError(f"{what}; {advice}, or run the command of each shard again")
     return problems
 
 

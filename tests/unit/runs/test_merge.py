@@ -110,7 +110,8 @@ def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_pla
 
     write_problems("ab", prompt="Other.")
     advice = "name the set that was judged with --prompts"
-    assert refusal(merged) == f"the problems of p.jsonl have changed since they were judged; {advice}"
+    what = "the problems of p.jsonl have changed, or this version reads them differently"
+    assert refusal(merged) == f"{what}; {advice}, or run the command of each shard again"
 
 
 def test_the_machines_of_all_shards_are_recorded(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -472,3 +473,26 @@ def test_a_shard_without_its_predictions_keeps_the_name_of_its_own_model(monkeyp
     monkeypatch.setattr("halo_forge.runs.merge.deliver", lambda result, *_, **keys: names.update(keys) or result)
     merged()
     assert names["model_names"] == {"a": "A", "b": "B"}
+
+
+def test_a_run_whose_result_alone_names_a_cluster_keeps_it_until_it_is_judged_again() -> None:
+    run_shards(samples=1)
+    edit("parts/2.json", "run", "cluster", to={"machines": {"node": 1}})
+    merged(output="r.json")
+    assert ["cluster" in run(rejudge=rejudge)[0].run for rejudge in (False, True, False)] == [True, False, False]
+
+
+def test_shards_of_machines_with_other_home_directories_are_merged() -> None:
+    run_shards(samples=1, system_prompt="See /home/ada/include.")
+    edit("parts/1.json", "run", "sampling", "system_prompt", to="See ~/include.")
+    assert merged().total == 2
+
+
+def test_the_weights_of_later_shards_are_compared_if_the_first_has_no_fingerprint() -> None:
+    write_problems("abc")
+    write_answers(a=[NO_CODE], b=[NO_CODE], c=[NO_CODE])
+    for number in (1, 2, 3):
+        run(shard=f"{number}/3", output=f"parts/{number}.json", samples=1)
+    for number in (2, 3):
+        edit(f"parts/{number}.run.json", "model", "fingerprint", to={"digest": str(number)})
+    assert refusal(merged, "parts").endswith("its server had other weights: Ollama's digest of the model differs")
