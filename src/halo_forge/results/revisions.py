@@ -99,7 +99,7 @@ def _samples_file(result: Result) -> str | None:
     source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
     path = with_home(source_result) if isinstance(source_result, str) else result.path
     results = (path, os.path.realpath(path))  # `path` may be a link such as "latest.json", or "x.samples.jsonl.gz"
-    files = (*(name.removesuffix(".json") + _SAMPLES for name in results), path)
+    files = (*(name.removesuffix(".gz").removesuffix(".json") + _SAMPLES for name in results), path)
     return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
 
 

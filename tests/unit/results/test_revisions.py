@@ -81,6 +81,10 @@ def test_the_samples_of_a_linked_result_are_found_beside_its_target(stored: str)
     assert "my run.samples.jsonl' --prompts SET" in how_to_judge_again(result(0, path="latest.json"), [])
 
 
+def test_the_samples_of_a_gzipped_result_are_found_beside_it(stored: str) -> None:
+    assert "my run.samples.jsonl' --prompts SET" in how_to_judge_again(result(0, path=f"{stored}.gz"), [])
+
+
 def test_the_command_does_not_resume_an_earlier_rejudging(stored: str) -> None:
     Path("my run-rejudged.json").touch()
     assert "--output 'my run-rejudged.json' --fresh`" in how_to_judge_again(result(0, path=stored), [])
