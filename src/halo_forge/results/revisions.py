@@ -13,7 +13,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from halo_forge._util.files import stem
 from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
 from halo_forge.results.schema import Result
@@ -115,11 +114,13 @@ def _has_other_samples(result: Result, samples: str) -> bool:
 
 def _prompts_argument(result: Result, compared: Sequence[Result]) -> str:
     """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
+    from halo_forge.problems.registry import is_known_set  # slow to import
+
     for other in (result, *compared):
         if isinstance(recorded := other.setting("prompts"), str) and _hashes(result) <= _hashes(other):
             prompts = with_home(recorded)
-            is_file = stem(prompts) != os.path.basename(prompts)
-            if not is_file or os.path.exists(prompts):  # the run may have had another working directory
+            is_name = is_known_set(prompts) or other.setting("problems", "revision")  # only a download has a revision
+            if is_name or os.path.exists(prompts):  # the run may have had another working directory
                 return prompts
     return "SET"
 

@@ -145,8 +145,15 @@ def test_a_shard_gets_no_command_whose_result_could_not_be_merged(stored: str) -
     assert how_to_judge_again(shard, []) == "to judge it again, repeat its command with --fresh"
 
 
-def test_the_command_names_no_file_of_problems_that_is_not_here(stored: str) -> None:
-    assert "--prompts SET " in how_to_judge_again(result(0, path=stored, prompts="elsewhere.jsonl"), [])
+@pytest.mark.parametrize("prompts", ["elsewhere.jsonl", "tasks", "sets/mine"])
+def test_the_command_names_no_file_of_problems_that_is_not_here(stored: str, prompts: str) -> None:
+    assert "--prompts SET " in how_to_judge_again(result(0, path=stored, prompts=prompts), [])
+
+
+@pytest.mark.parametrize(("prompts", "problems"), [("composed:50", {}), ("owner/set", {"revision": "abc"})])
+def test_the_command_names_a_set_that_is_no_file(stored: str, prompts: str, problems: dict[str, str]) -> None:
+    old = result(0, path=stored, prompts=prompts, problems=problems)
+    assert f"--prompts {prompts} " in how_to_judge_again(old, [])
 
 
 @pytest.mark.parametrize(("digest", "prompts"), [("1", "other.jsonl"), ("2", "SET")])
