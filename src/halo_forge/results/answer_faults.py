@@ -137,7 +137,7 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
     if sample.form is SampleForm.COMPLETION and not is_chat_answer(sample.text):
         return not has_ended(problem, sample.text)
 
-    ends_with_fence = sample.text.rstrip().endswith("``")  # more text would break this fence
+    ends_with_fence = sample.text.rstrip().endswith(("```", "\n``", " ``"))  # more text would break this fence
     solution = replace(sample, form=SampleForm.SOLUTION, text=sample.text if ends_with_fence else continued)
     program = extract_program(with_answer_language(problem, solution), solution)
     return not isinstance(program, str) or _MORE_TEXT in program

@@ -175,6 +175,8 @@ def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
     [
         ("Here it is:\n```python\n", True),
         ("```python\ndef g(x):\n    return x\n```\nThe function g returns", False),  # more tokens won't rename it
+        ("```python\ndef f(x):\n    '''Return ``x``", True),
+        ("```python\ndef f(x):\n    return x\n``", False),
         ("> ```python\n> def f(x):\n>     y = (", True),
         ("> ```python\n> def f(x):\n>     return x\n> ```\n> It returns", False),
         ("def f(x):\n    return x\n\nThis function returns the number that it", False),
