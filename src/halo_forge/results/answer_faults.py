@@ -71,7 +71,9 @@ _ADVISED_PENALTY = 1.1
 _CHAT_SETTINGS = ("stop_after_code", "thinking", "think_budget", "reasoning_effort")
 _MORE_TEXT = "_more_text_"  # stands for what the model would have written next
 _CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
-_UNINDENTED_BODY = re.compile(r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE)  # the judge may indent it
+_UNINDENTED_BODY = re.compile(
+    r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE
+)  # a body that lost its indentation
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,11 +173,11 @@ def _ends_in_a_loop(text: str) -> bool:
 def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
     """Whether the completion, or every definition of the tested function in the text, has an empty body."""
     is_python = problem.language is Language.PYTHON
+    if is_python and _UNINDENTED_BODY.search(text):
+        return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     body_starts = []
     if form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES:
-        if is_python and _UNINDENTED_BODY.search(text):
-            return False
         last_line = problem.prompt.rstrip().rpartition("\n")[2]
         body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
     function = (problem.entry_point or "").rpartition(".")[2].removesuffix("()")  # add, for Solution().add
