@@ -22,7 +22,8 @@ def has_vacuous_test(tests: str) -> bool:
     if _only_prints_comparisons(nodes):
         return True
 
-    guarded = _may_raise_on_purpose(nodes)
+    expects_failures = "xfail" in tests or "expectedFailure" in tests  # any comparison may then be there to raise
+    guarded = set(nodes) if expects_failures else _may_raise_on_purpose(nodes)
     for node in nodes:
         match node:
             case ast.Assert(test=ast.Tuple(elts=[_, *_])):  # assert (a, b)
@@ -33,23 +34,17 @@ def has_vacuous_test(tests: str) -> bool:
 
 
 def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
-    """The code in ``try`` and ``with``, in xfail tests and functions that are passed on, and what it calls."""
+    """The code in ``try`` and ``with``, in functions that are passed on, and what it calls."""
     callees = {node.func for node in nodes if isinstance(node, ast.Call)}
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
     kinds = ast.Try | ast.TryStar | ast.With | ast.AsyncWith | ast.Name | ast.Attribute
     roots: list[ast.AST] = [node for node in nodes if isinstance(node, kinds) and node not in callees]
-    roots += [test for test in functions if any(map(_is_xfail, test.decorator_list))]
     guarded: set[ast.AST] = set()
     while new := {node for root in roots for node in ast.walk(root)} - guarded:
         guarded |= new
         names = {getattr(node, "id", None) or getattr(node, "attr", None) for node in new}
         roots = [function for function in functions if function.name in names]
     return guarded
-
-
-def _is_xfail(decorator: ast.expr) -> bool:
-    mark = decorator.func if isinstance(decorator, ast.Call) else decorator
-    return getattr(mark, "attr", None) in ("xfail", "expectedFailure")
 
 
 def _only_prints_comparisons(nodes: list[ast.AST]) -> bool:
