@@ -19,6 +19,7 @@ from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite
 from halo_forge.runs.precision import smallest_difference
 from halo_forge.runs.spec import RunSpec
+from halo_forge.store.files import lock, unlock
 from halo_forge.types.events import Finished, Planned, Progress, Waiting, ignore
 from halo_forge.version import PROMPT_REVISION
 from support.running import (
@@ -145,6 +146,17 @@ def test_a_fresh_suite_that_stops_sets_aside_a_result_without_its_other_files() 
 
     assert Path("out/p/m.json.old-1").exists()
     assert cells(measured(both)[1])[-1] == "[2/2] m on p"
+
+
+def test_fresh_sets_nothing_aside_while_another_process_writes_a_cell() -> None:
+    both = suite(BAD, M, samples=1)
+    measured(suite(BAD, samples=1))
+    descriptor = lock(Path("out/p/m.run.json"))
+    try:
+        assert "another process is writing" in refusal(measured, replace(both, fresh=True))
+    finally:
+        unlock(descriptor)
+    assert not list(Path("out/p").glob("*.old-1"))
 
 
 def test_a_cell_that_was_stopped_while_it_was_judged_again_is_resumed() -> None:
