@@ -331,12 +331,15 @@ def test_the_plan_has_what_the_set_up_of_the_problems_finds(tmp_path: Path, monk
     assert "1 of 2 ('a': the gold patch fails)" in planned.runs[0].warnings[0]
 
 
-@pytest.mark.parametrize(("read", "says"), [("own", "would show"), ("a.toml", "does not work in the sandbox")])
+@pytest.mark.parametrize(
+    ("read", "says"), [("own", "would show"), ("results", "would show"), ("a.toml", "does not work in the sandbox")]
+)
 def test_a_dry_run_checks_the_agent_program(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, read: str, says: str
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    if read == "own":
+    Path("results").mkdir()
+    if says == "would show":
         monkeypatch.setattr("halo_forge.training.raft.agent.check_program", lambda *_: None)
     Path("a.toml").write_text(f'command = "true"\nread = ["{read}"]')
     assert says in refusal(checked_problems, monkeypatch, agent_program="a.toml")

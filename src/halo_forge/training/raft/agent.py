@@ -56,10 +56,9 @@ def solver_of(plan: Plan) -> Solver:
     return choose_solver(spec, ignore)  # each phase shows the solver's notes, and checks its own output
 
 
-def check_agent_program(spec: RaftSettings, judging: Judging, *, start: bool) -> None:
+def check_agent_program(spec: RaftSettings, judging: Judging, output: Path, *, start: bool) -> None:
     """Raise `ToolchainError` if ``--agent-program`` could read these problems or the run, or does not `start`."""
-    prompts, output = judging.problems.source, spec.output or os.devnull
-    run = RunSpec(agent_program=spec.agent_program, model="student", prompts=prompts, output=output)
+    run = RunSpec(agent_program=spec.agent_program, model="student", prompts=judging.problems.source, output=output)
     solver = program_solver(run, ignore)
     if start and isinstance(solver, ProgramSolver):
         launcher = Launcher(solver.program, solver.installation, context=None)

@@ -208,8 +208,8 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
     def checked(problem_set: ProblemSet, settings: _Spec) -> Sequence[Problem]:
         """The problems with the faults that their set-up finds. A stored run's judging can't be corrected later."""
         with open_judging(problem_set, settings, listener, cancel, dry_run=check_only) as judging:
-            # A real run starts the program in its first phase.
-            check_agent_program(spec, judging, start=dry_run and problem_set is problems.sets[0])
+            start = dry_run and problem_set is problems.sets[0]  # a real run starts the program in its first phase
+            check_agent_program(spec, judging, _output(spec, model_name="MODEL"), start=start)
             if dry_run and spec.cluster is None:
                 downloads.extend(judging.tasks.downloads(judging.problems.problems))
             return judging.problems.problems
