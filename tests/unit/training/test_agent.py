@@ -95,7 +95,10 @@ def test_a_scripted_teacher_is_no_agent() -> None:
 def test_a_student_is_not_advised_a_template_that_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Exporter, "write", lambda *_: None)
     unused: Any = None
-    with pytest.raises(ModelError, match=r"tools as chat_template\.jinja"), as_gguf(unused, unused, tmp_path, tmp_path):
+    with (
+        pytest.raises(ModelError, match=r"tools as .*jinja .* safetensors"),
+        as_gguf(unused, unused, tmp_path, tmp_path),
+    ):
         raise ModelError(_TOOL_ADVICE)
 
 

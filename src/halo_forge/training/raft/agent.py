@@ -40,7 +40,7 @@ from halo_forge.types.events import ignore
 
 _Spec = TypeVar("_Spec", bound=RaftSettings)
 _GGUF_FILE_TYPE = "f16"
-_OWN_TEMPLATE = "as chat_template.jinja in the base model's directory"
+_OWN_TEMPLATE = "as chat_template.jinja beside the base model's safetensors files"
 
 
 def with_default_agent(spec: _Spec, split: Split, stored: StoredDefaults | None) -> _Spec:
