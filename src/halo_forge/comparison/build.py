@@ -96,7 +96,7 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
 
     is_significant = pair.p_value is not None and pair.p_value <= alpha
     alpha *= (pair.look_alpha or ALPHA) / ALPHA  # the p-value is already corrected for the interim analyses
-    low, high = margin.margin_interval(gaps, alpha)
+    low, high = bounds = margin.margin_interval(gaps, alpha)
     low, high = min(low, overall), max(high, overall)  # groups of different sizes give the observations another mean
     # The paired test decides the sign of the difference, so that the gate never contradicts that test.
     if pair.direction is Direction.NOT_DISTINGUISHABLE:
@@ -115,14 +115,12 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
         return replace(candidate, samples_may_decide=False)
     samples = min(n for n, _ in _observed_counts(a, ids) + _observed_counts(b, ids))
     # If the interval is narrow enough already, the paired test is in the way, for which there is no estimate.
-    if pair.rerun_se is not None and not settles(*margin.margin_interval(gaps, alpha)):
-        candidate = replace(
-            candidate, samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha)
-        )
+    if pair.rerun_se is not None and not settles(*bounds):
+        needed = margin.samples_to_settle(gaps, samples, pair.rerun_se, settles, alpha)
+        candidate = replace(candidate, samples_needed=needed)
     error = 1.0 if pair.rerun_se is None else pair.rerun_se  # if it is unknown, new samples may give any difference
-    return replace(
-        candidate, samples_may_decide=margin.samples_may_settle(gaps, samples, error, rule.is_settled, alpha)
-    )
+    may_decide = margin.samples_may_settle(gaps, samples, error, rule.is_settled, alpha)
+    return replace(candidate, samples_may_decide=may_decide)
 
 
 def paired(a: Result, b: Result, k: int) -> Pair:
