@@ -397,14 +397,13 @@ def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
     parts = problems.parts
     control = spec.control if isinstance(spec, FullSpec) else None
     solved_samples = samples_to_show_solved(spec.train_samples) if problems.revision == RULES_REVISION else 1
-    also_test: list[TestSet] = []
+    also_test: dict[str, TestSet] = {}  # by key, because p.jsonl and ./p.jsonl are one test
     for name, other in problems.others.items():
         key = safe_name(other.name, problems_hash(other.problems)[:8])
-        if any(test.key == key for test in also_test):  # such as p.jsonl and ./p.jsonl
-            continue
         ids, concepts = tuple(problem.id for problem in other.problems), tuple(map(concept, other.problems))
         has_own_temperatures = any(problem.sampling.temperature for problem in other.problems)
-        also_test.append(TestSet(name, key, ids, concepts, _same_language(other, problems), has_own_temperatures))
+        test = TestSet(name, key, ids, concepts, _same_language(other, problems), has_own_temperatures)
+        also_test.setdefault(key, test)
     return Plan(
         model=str(spec.model),
         base=base,
@@ -433,5 +432,5 @@ def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
         stop_after_code=spec.stop_after_code,
         greedy_test=spec.greedy_test if isinstance(spec, FullSpec) else None,
         has_own_temperatures=any(problem.sampling.temperature for problem in parts.test),
-        also_test=tuple(also_test),
+        also_test=tuple(also_test.values()),
     )
