@@ -83,7 +83,6 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     """
     specs = _with_common_prompts(suite.specs(), listener, former)
     page = declare_files(suite, specs)
-    titles = {cell: _title(*cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
@@ -96,25 +95,25 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
 
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
-        title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        if (stored_result := checked.kept[titles[cell]]) is not None:
-            listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
+        title, position = _title(*cell), f"[{number}/{len(specs)}]"
+        if (stored_result := checked.kept[title]) is not None:
+            listener(Note(f"{position} {title}: complete{_unchecked_server_remark(stored_result)}"))
             track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
             results[cell] = stored_result
             continue
-        listener(Note(title))
+        listener(Note(f"{position} {title}"))
         result, failure = _run_cell(spec, without_events(listener, Planned, Finished), cancel)
         if result is not None:
             results[cell] = result
         if failure is not None:
             failures[cell] = failure
-            listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
+            listener(Note(f"{title} failed: {failure}", alarming=True))
         elif result is not None:  # a shard has none if none of its problems fits the context
-            _record_as_complete(suite, spec, digest)
+            _record_as_complete(suite, spec, checked.digests[title])
     if not results:
         raise HaloForgeError("no run of the suite has a result; fix the causes above, and run the same command again")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
-    failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
+    failed = (f"{_title(*cell)} failed: {why}" for cell, why in failures.items())
     table = replace(table, remarks=(*failed, *table.remarks))
     if page is not None:
         write_comparison_page(page, table, listener)
