@@ -18,15 +18,7 @@ from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
-from halo_forge.errors import (
-    Cancelled,
-    EngineError,
-    HaloForgeError,
-    ResultFileError,
-    UserError,
-    pluralise,
-    stop_if_cancelled,
-)
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, pluralise, stop_if_cancelled
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results.companion_files import files_of_result, lacks_tries
@@ -88,7 +80,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
         listener(Planned(checked.plan))
     if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
         if any(is_locked(RunFiles.of(Path(str(spec.output))).run) for spec in specs.values()):
-            raise UserError(f"another process is writing {suite.folder}; wait for it or choose another --output")
+            raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another --output")
         specs = {cell: start_over(spec) for cell, spec in specs.items()}
         for output in (output for result_file in former for output in run_outputs(result_file)):
             set_aside(output.path)
