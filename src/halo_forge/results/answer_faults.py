@@ -71,7 +71,9 @@ _ADVISED_PENALTY = 1.1
 _CHAT_SETTINGS = ("stop_after_code", "thinking", "think_budget", "reasoning_effort")
 _MORE_TEXT = "_more_text_"  # stands for what the model would have written next
 _CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
-_UNINDENTED_BODY = re.compile(r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE)  # the judge may indent it
+_UNINDENTED_BODY = re.compile(
+    r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE
+)  # a body that lost its indentation
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +139,7 @@ def is_code_cut(problem: Problem, sample: Sample, verdict: Verdict) -> bool:
     if sample.form is SampleForm.COMPLETION and not is_chat_answer(sample.text):
         return not has_ended(problem, sample.text)
 
-    ends_with_fence = sample.text.rstrip().endswith("``")  # more text would break this fence
+    ends_with_fence = sample.text.rstrip().endswith(("```", "\n``", " ``"))  # more text would break this fence
     solution = replace(sample, form=SampleForm.SOLUTION, text=sample.text if ends_with_fence else continued)
     program = extract_program(with_answer_language(problem, solution), solution)
     return not isinstance(program, str) or _MORE_TEXT in program
@@ -171,11 +173,11 @@ def _ends_in_a_loop(text: str) -> bool:
 def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
     """Whether the completion, or every definition of the tested function in the text, has an empty body."""
     is_python = problem.language is Language.PYTHON
+    if is_python and _UNINDENTED_BODY.search(text):
+        return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
     body_starts = []
     if form is SampleForm.COMPLETION and problem.test_style not in WHOLE_PROGRAM_STYLES:
-        if is_python and _UNINDENTED_BODY.search(text):
-            return False
         last_line = problem.prompt.rstrip().rpartition("\n")[2]
         body_starts = [0] if syntax.last_line_before_body.fullmatch(last_line) else []
     function = (problem.entry_point or "").rpartition(".")[2].removesuffix("()")  # add, for Solution().add

@@ -52,6 +52,7 @@ def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, 
         (replace(CODE, prompt="# Write f.\n", entry_point=None), "\ndef f(x):\n    return 0\n", COMPLETION, None),
         (replace(CODE, prompt=f"{STUB}# Write g.\n", entry_point=None), "\ndef g():\n    return 0", COMPLETION, None),
         (CODE, "\ndef g():\n    return 0", COMPLETION, AnswerFault.NO_BODY),
+        (CODE, "```python\ndef f(x):\nreturn x\n```", {}, None),
         (CODE, "return 0\n", COMPLETION, None),
         (CODE, "\nreturn 0\n", COMPLETION, None),
         (CODE, "# Add.\ny = x + 1\nreturn y\n", COMPLETION, None),
@@ -175,6 +176,8 @@ def test_a_gap_in_a_project_is_cut_like_any_other() -> None:
     [
         ("Here it is:\n```python\n", True),
         ("```python\ndef g(x):\n    return x\n```\nThe function g returns", False),  # more tokens won't rename it
+        ("```python\ndef f(x):\n    '''Return ``x``", True),
+        ("```python\ndef f(x):\n    return x\n``", False),
         ("> ```python\n> def f(x):\n>     y = (", True),
         ("> ```python\n> def f(x):\n>     return x\n> ```\n> It returns", False),
         ("def f(x):\n    return x\n\nThis function returns the number that it", False),

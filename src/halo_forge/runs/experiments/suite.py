@@ -34,6 +34,8 @@ from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import track_result, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_prompt_revision
 from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
+from halo_forge.store.files import is_locked
 from halo_forge.store.ownership import Output, declare, head_matches, set_aside
 from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
 from halo_forge.types.plan import DryRun
@@ -73,36 +75,37 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     """
     specs = _with_common_prompts(suite.specs(), listener, former)
     page = declare_files(suite, specs)
-    titles = {cell: _title(*cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
     if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
+        if any(is_locked(RunFiles.of(Path(str(spec.output))).run) for spec in specs.values()):
+            raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another --output")
         specs = {cell: start_over(spec) for cell, spec in specs.items()}
         for output in (output for result_file in former for output in run_outputs(result_file)):
             set_aside(output.path)
 
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
-        title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        if (stored_result := checked.kept[titles[cell]]) is not None:
-            listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
+        title, position = _title(*cell), f"[{number}/{len(specs)}]"
+        if (stored_result := checked.kept[title]) is not None:
+            listener(Note(f"{position} {title}: complete{_unchecked_server_remark(stored_result)}"))
             track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
             results[cell] = stored_result
             continue
-        listener(Note(title))
+        listener(Note(f"{position} {title}"))
         result, failure = _run_cell(spec, without_events(listener, Planned, Finished), cancel)
         if result is not None:
             results[cell] = result
         if failure is not None:
             failures[cell] = failure
-            listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
+            listener(Note(f"{title} failed: {failure}", alarming=True))
         elif result is not None:  # a shard has none if none of its problems fits the context
-            _record_as_complete(suite, spec, digest)
+            _record_as_complete(suite, spec, checked.digests[title])
     if not results:
         raise HaloForgeError("no run of the suite has a result; fix the causes above, and run the same command again")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
-    failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
+    failed = (f"{_title(*cell)} failed: {why}" for cell, why in failures.items())
     table = replace(table, remarks=(*failed, *table.remarks))
     if page is not None:
         write_comparison_page(page, table, listener)

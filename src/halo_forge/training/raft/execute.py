@@ -208,8 +208,8 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
     def checked(problem_set: ProblemSet, settings: _Spec) -> Sequence[Problem]:
         """The problems with the faults that their set-up finds. A stored run's judging can't be corrected later."""
         with open_judging(problem_set, settings, listener, cancel, dry_run=check_only) as judging:
-            # A real run starts the program in its first phase.
-            check_agent_program(spec, judging, start=dry_run and problem_set is problems.sets[0])
+            start = dry_run and problem_set is problems.sets[0]  # a real run starts the program in its first phase
+            check_agent_program(spec, judging, _output(spec, model_name="MODEL"), start=start)
             if dry_run and spec.cluster is None:
                 downloads.extend(judging.tasks.downloads(judging.problems.problems))
             return judging.problems.problems
@@ -397,14 +397,13 @@ def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
     parts = problems.parts
     control = spec.control if isinstance(spec, FullSpec) else None
     solved_samples = samples_to_show_solved(spec.train_samples) if problems.revision == RULES_REVISION else 1
-    also_test: list[TestSet] = []
+    also_test: dict[str, TestSet] = {}  # by key, because p.jsonl and ./p.jsonl are one test
     for name, other in problems.others.items():
         key = safe_name(other.name, problems_hash(other.problems)[:8])
-        if any(test.key == key for test in also_test):  # such as p.jsonl and ./p.jsonl
-            continue
         ids, concepts = tuple(problem.id for problem in other.problems), tuple(map(concept, other.problems))
         has_own_temperatures = any(problem.sampling.temperature for problem in other.problems)
-        also_test.append(TestSet(name, key, ids, concepts, _same_language(other, problems), has_own_temperatures))
+        test = TestSet(name, key, ids, concepts, _same_language(other, problems), has_own_temperatures)
+        also_test.setdefault(key, test)
     return Plan(
         model=str(spec.model),
         base=base,
@@ -433,5 +432,5 @@ def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
         stop_after_code=spec.stop_after_code,
         greedy_test=spec.greedy_test if isinstance(spec, FullSpec) else None,
         has_own_temperatures=any(problem.sampling.temperature for problem in parts.test),
-        also_test=tuple(also_test),
+        also_test=tuple(also_test.values()),
     )
