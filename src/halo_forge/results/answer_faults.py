@@ -71,9 +71,7 @@ _ADVISED_PENALTY = 1.1
 _CHAT_SETTINGS = ("stop_after_code", "thinking", "think_budget", "reasoning_effort")
 _MORE_TEXT = "_more_text_"  # stands for what the model would have written next
 _CLASS = re.compile(r"\b(?:class|struct) (\w+)")  # its constructor has the same name, and may be empty
-_UNINDENTED_BODY = re.compile(
-    r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE
-)  # a body that lost its indentation
+_UNINDENTED_BODY = re.compile(r"^(?:return|for|while|if(?! __name__))\b", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
