@@ -530,13 +530,11 @@ class FromModel:
             on_episode=counts.played,
             cancel=self._cancel,
         )
-        was_chat = self._is_chat()
         try:
             with self._solver.open(self._engine, session) as sampler:
                 yield sampler
         finally:
-            omitted, lacks_template = omitted_settings(self._engine), was_chat and not self._is_chat()
-            identity.add_to_model(store, {identity.OMITTED: omitted, identity.LACKS_TEMPLATE: lacks_template})
+            identity.add_to_model(store, {identity.OMITTED: omitted_settings(self._engine)})
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
@@ -564,7 +562,22 @@ class FromModel:
 
         generate = partial(generate_requested, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
-        return judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
+        samples = judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
+        was_completion = store.identity["model"].get("prompt_style") == PromptStyle.COMPLETION
+        may_refuse_chat = isinstance(self._engine, ServesWeights) and not was_completion
+        return self._of_one_style(store, samples) if may_refuse_chat else samples
+
+    def _of_one_style(self, store: RunStore, samples: Iterator[Sample]) -> Iterator[Sample]:
+        """Yield a server's samples, unless their prompts differ from the stored ones, which only a reply may show."""
+        for sample in samples:
+            if sample.error is None and (choice := prompt_choice(self._engine)) is not None:
+                model, lacks_template = store.identity["model"], choice.style is PromptStyle.COMPLETION
+                if identity.LACKS_TEMPLATE not in model:
+                    model = model | {identity.LACKS_TEMPLATE: lacks_template}
+                    store.update_identity({**store.identity, "model": model})
+                elif model[identity.LACKS_TEMPLATE] != lacks_template:
+                    raise different_run(store.files, [f"the server takes {choice.style} prompts now"])
+            yield sample
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterator[JudgedSample]:
         """The samples that the result counts: the stored ones, plus placeholders for problems that cannot be judged."""

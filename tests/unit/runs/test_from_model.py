@@ -503,3 +503,19 @@ def test_a_server_that_refuses_chat_prompts_is_known_to_get_completion_prompts()
         (first, events), (again, _) = run(model=server.url), run(model=server.url)
     assert "add --max-tokens 8192 --fresh" in events.alarms[0]
     assert first.setting("model", "prompt_style") == again.setting("model", "prompt_style") == "completion"
+
+
+@pytest.mark.parametrize(("first", "then"), [("chat", "completion"), ("completion", "chat")])
+def test_a_server_that_has_gained_or_lost_its_chat_template_adds_no_samples(first: str, then: str) -> None:
+    def act(number: int, body: Body) -> Act:
+        is_refused = "messages" in body and style == "completion"
+        return error(400, "the model has no chat template") if is_refused else Act(answer(body))
+
+    with serving(act) as server:
+        style = first
+        run(model=server.url, samples=1)
+        style = then
+        assert refusal(run, model=server.url) == other_run(f"the server takes {then} prompts now")
+        assert len(read_lines("r.samples.jsonl")) == 2
+        style = first
+        assert run(model=server.url)[0].setting("model", "prompt_style") == first

@@ -19,7 +19,7 @@ from functools import partial
 from halo_forge.errors import EngineError, ModelError, first_line
 from halo_forge.models.base import Capabilities, split_requests
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
-from halo_forge.models.prompt_style import PromptChoice
+from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
@@ -54,7 +54,8 @@ class LoadBalancer:
 
     @property
     def prompt_choice(self) -> PromptChoice:
-        return self._engines[0].prompt_choice
+        choices = [engine.prompt_choice for engine in self._engines]  # only one may have refused chat prompts so far
+        return WITHOUT_TEMPLATE if WITHOUT_TEMPLATE in choices else choices[0]
 
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
         return self._engines[0].known_tokens(texts)
