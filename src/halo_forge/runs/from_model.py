@@ -174,8 +174,9 @@ class FromModel:
             sampling.setdefault("fim_template", template)
         settings = {"model": stored.get("model"), "sampling": sampling, **self._prompt_flags(), **judging.identity()}
         if spec.sampling == "model":
-            own = [name for key in ("from_model", "left_to_server") for name in (key, *stored_sampling.get(key, ()))]
-            settings["sampling"] = sampling | {name: stored_sampling[name] for name in own if name in stored_sampling}
+            own = {name for key in ("from_model", "left_to_server") for name in (key, *stored_sampling.get(key, ()))}
+            own -= spec.chosen_sampling().keys()
+            settings["sampling"] = sampling | {name: value for name, value in stored_sampling.items() if name in own}
         if step_limit.raises_limit(stored, spec):  # this refusal comes before that of other differences
             step_limit.check_continuable(RunFiles.of(self.output), stored, settings)
         Resumption(self.output, identity.stored_settings(settings, judging.problems), spec, judging.problems).check()

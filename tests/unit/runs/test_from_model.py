@@ -377,6 +377,7 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
         store({"sampling": check(seed=1, fresh=True) | own})
         assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
         assert refusal(check, sampling="model") == other_run("sampling.seed: 1 there, 0 now")
+    assert refusal(check, sampling="model", seed=1, top_p=0.5) == other_run("sampling.top_p: null there, 0.5 now")
 
     store({"sampling": check(max_steps=2, fresh=True)})
     assert check(max_steps=3)["agent"]["max_steps"] == 3
