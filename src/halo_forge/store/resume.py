@@ -142,14 +142,17 @@ def peek(files: RunFiles, on_verdict: OnVerdict = lambda *_: None) -> StoredProg
     return progress
 
 
-def requeue_judged(files: RunFiles) -> None:
-    """Queue every text of a run for a new verdict, and keep the old verdicts in a backup. The run has to be locked.
+def requeue_judged(files: RunFiles, *, keeps_backup: bool = True) -> None:
+    """Queue every text of a run for a new verdict, and remove the old verdicts. The run has to be locked.
 
     If a file cannot be written, the judged samples keep their verdicts.
     """
     disk.repair_tail(files.generated, decode_generated)  # before texts are appended to it
     _requeue(files, lambda key: True)
-    disk.back_up(files, [files.samples])
+    if keeps_backup:
+        disk.back_up(files, [files.samples])
+    else:
+        disk.remove(files.samples)
 
 
 def rename_waiting(files: RunFiles, renamed: Mapping[str, str]) -> None:

@@ -39,6 +39,7 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
+from halo_forge.store.resume import requeue_judged
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Event, Listener, Note, Progress
 from halo_forge.version import JUDGE_REVISION
@@ -90,8 +91,9 @@ class SampledModel:
             original = quote_path(str(earlier.result))
             try:
                 _copy_run(earlier, own)
-                rejudge = self.spec.rejudge or self._has_outdated_verdicts(own)
-                result = self._resume_with_current_verdicts(settings | {"rejudge": rejudge})
+                if self.spec.rejudge or self._has_outdated_verdicts(own):
+                    _discard_verdicts(own)
+                result = self._resume_with_current_verdicts(settings)
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
@@ -116,11 +118,9 @@ class SampledModel:
         return any(line.get("judge_revision") != JUDGE_REVISION for line in lines)
 
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
-        """Resume the run. Judge its answers again if `settings` say so, or its verdicts came from other settings."""
+        """Resume the run. Judge its answers again if its verdicts came from other settings."""
         with suppress(JudgedDifferently):
-            result = self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
-            if not settings["rejudge"]:
-                return result
+            return self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
         return self._execute(settings | {"rejudge": True})
 
     def _execute(self, settings: dict[str, Any]) -> Result:
@@ -186,6 +186,12 @@ def _copy_run(run: RunFiles, copy: RunFiles) -> None:
                 os.utime(target, (source.stat().st_atime, source.stat().st_mtime))
         for later_try in run.of_all_tries():  # not with `copytree`, which would copy a folder's write protection
             _copy_run(later_try, RunFiles.of(copy.tries / later_try.result.name))
+
+
+def _discard_verdicts(copy: RunFiles) -> None:
+    with store_errors(copy.result):
+        for run in (copy, *copy.of_all_tries()):
+            requeue_judged(run, keeps_backup=False)  # the original has them
 
 
 @dataclass(frozen=True, slots=True)

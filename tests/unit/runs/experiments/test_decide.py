@@ -938,3 +938,16 @@ def test_a_part_without_pytest_has_the_judge_of_the_whole_set() -> None:
     whole = changed(whole, run=whole.run | {"verifier": "python", "tools": {"python": "3", "pytest": "8"}})
     part = changed(whole, path="b.json", run=whole.run | {"verifier": "auto", "tools": {"python": "3"}})
     assert obstacles([whole, part]) == []
+
+
+def test_a_copy_that_is_stopped_does_not_keep_the_verdicts_of_an_old_judge() -> None:
+    def stop_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    run(model=BAD, samples=1, limit=2, output=None)
+    earlier, cancel = "results/bad-p.samples.jsonl", threading.Event()
+    write_lines(earlier, [line | {"judge_revision": 1} for line in read_lines(earlier)])
+    with pytest.raises(Cancelled):
+        decide([BAD, SAME], "p.jsonl", options(max_samples=1), stop_at_the_start, cancel)
+    assert decided(BAD, SAME, max_samples=1)[0].baseline.judge_revisions == (JUDGE_REVISION,)
