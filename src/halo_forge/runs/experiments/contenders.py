@@ -10,7 +10,7 @@ import random
 import shutil
 import statistics
 import threading
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -151,17 +151,19 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             # Resuming checks everything else, but only the prompts of the first look.
             older = earlier_problems(run, identity, problems, spec)
             stored = older.hashes if older and older.hashes else stored_hashes(identity)
-            has_same_prompts = all(_is_asked_alike(problem, stored) for problem in problems.problems)
+            had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
+            has_same_prompts = all(_is_asked_alike(problem, stored, had_tests) for problem in problems.problems)
             set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
             if safe_name(set_name) == safe_name(problems.name) and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
-def _is_asked_alike(problem: Problem, stored: Hashes) -> bool:
+def _is_asked_alike(problem: Problem, stored: Hashes, had_tests: Container[object]) -> bool:
     """Whether a run's samples of `problem`, if it has any, answer the task that a model would get now."""
     # A prompt's hash lacks the files that an agent sees, and the names from the tests that are added to the prompt.
-    if problem.is_tree or (problem.tests is not None and not problem.prompt_starts_program):
+    involves_tests = problem.tests is not None or problem.id in had_tests
+    if problem.is_tree or (involves_tests and not problem.prompt_starts_program):
         return stored["hashes"].get(problem.id) in (None, problem.hash)
     return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
 

@@ -891,12 +891,13 @@ def test_the_copy_of_a_write_protected_run_can_get_more_tries() -> None:
     assert Path("out/bad.tries").stat().st_mode == Path("out/same.tries").stat().st_mode
 
 
-def test_an_earlier_run_is_not_reused_if_the_tests_may_have_asked_for_another_name() -> None:
+@pytest.mark.parametrize("now", [{"tests": "assert plus(1) == 1"}, {"cases": [{"expected_output": "1"}]}])
+def test_an_earlier_run_is_not_reused_if_the_tests_may_have_asked_for_another_name(now: dict[str, Any]) -> None:
     python = {"language": "python", "cases": None}
     write_problems("a", tests="assert add(1) == 1", **python)
     run(model=BAD, samples=1, output=None)
     assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
-    write_problems("a", tests="assert plus(1) == 1", **python)
+    write_problems("a", **python | now)
     assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
 
 
