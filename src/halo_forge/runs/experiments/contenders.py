@@ -171,8 +171,10 @@ def _is_asked_alike(problem: Problem, stored: Hashes, had_tests: Container[objec
 def _name_in_run(result: Path, name: str) -> str:
     """A run's own name for its model, if `name` was made from that name or from its server's URL; else `name`."""
     with suppress(OSError, ValueError, LookupError, TypeError):
-        url, _, served = str(read_document(result)["run"]["model"]["source"]).partition("#")
-        own = str(read_document(RunFiles.of(result).run)["model"]["name"])  # a server's ignores --model-name
+        files = RunFiles.of(result)
+        described = read_document(result if result.exists() else files.pending)
+        url, _, served = str(described["run"]["model"]["source"]).partition("#")
+        own = str(read_document(files.run)["model"]["name"])  # a server's ignores --model-name
         if name in map(safe_name, (own, served or own, url, url.removesuffix("/v1"))):
             return own
     return name

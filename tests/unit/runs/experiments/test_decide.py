@@ -952,3 +952,10 @@ def test_a_copy_that_is_stopped_does_not_keep_the_verdicts_of_an_old_judge() -> 
     with pytest.raises(Cancelled):
         decide([BAD, SAME], "p.jsonl", options(max_samples=1), stop_at_the_start, cancel)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.judge_revisions == (JUDGE_REVISION,)
+
+
+def test_the_stopped_run_of_a_bare_url_is_found() -> None:
+    run(model=BAD, samples=1, limit=1, output=None)
+    Path("results/bad-p.json").unlink()
+    write_lines("results/bad-p.pending.jsonl", [{"run": {"model": {"source": "http://host/v1#bad"}}}])
+    assert len(earlier_runs("http---host-v1", spec(), load_problems("p.jsonl"))) == 1
