@@ -10,7 +10,7 @@ import random
 import shutil
 import statistics
 import threading
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -227,10 +227,9 @@ class StoredResult:
                 )
         return [replace(problem, group=count.group or problem.group) for problem, count in shared]
 
-    @property
-    def samples_each(self) -> int:
-        """The result's usual number of samples per problem (the median, since a few may be unjudged)."""
-        return statistics.median_low(count.n for count in (self.whole.problems or {}).values())
+    def samples_each(self, ids: Iterable[str]) -> int:
+        """The result's usual number of samples for these problems (the median, since a few may be unjudged)."""
+        return statistics.median_low((self.whole.problems or {})[without_home(name)].n for name in ids)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""

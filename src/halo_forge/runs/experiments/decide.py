@@ -348,11 +348,11 @@ def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
         raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")
 
 
-def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
+def _max_samples(sides: Sequence[Contender], ids: Sequence[str], settings: DecideSettings, listener: Listener) -> int:
     limit = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
     for side in sides:
-        if isinstance(side, StoredResult) and side.samples_each < limit:
-            limit = side.samples_each
+        if isinstance(side, StoredResult) and side.samples_each(ids) < limit:
+            limit = side.samples_each(ids)
             listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
     if settings.sampling == "model" and "temperature" not in settings.chosen_sampling():
         return limit  # the temperatures are not known before the models are opened
@@ -381,7 +381,7 @@ def _checked_looks(
 ) -> tuple[Look, ...]:
     """Plan the looks. Raise if there are too few problems for any decision, and warn if too few to show equivalence."""
     question = Question.of(settings.require, settings.margin)
-    looks = plan_looks(len(problems), _max_samples(sides, settings, listener))
+    looks = plan_looks(len(problems), _max_samples(sides, [problem.id for problem in problems], settings, listener))
     observations = len({problem.group or problem.id for problem in problems})
     samples = min(len(looks), 2)  # with 2, even a few groups are checked at the level of the last of several looks
     unit = "problem" if observations == len(problems) else "problem group"

@@ -425,7 +425,7 @@ def test_a_models_result_is_not_named_like_a_runs_record() -> None:
 
 def test_the_models_own_sampling_replaces_the_greedy_one_of_a_protocol() -> None:
     choices: list[dict[str, Any]] = [{}, {"sampling": "model"}, {"sampling": "model", "greedy": True}]
-    assert [_max_samples([], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
+    assert [_max_samples([], [], options(protocol="evalplus", **choice), Events()) for choice in choices] == [1, 2, 1]
 
 
 @pytest.mark.parametrize(("settings", "samples"), [({}, 1), ({"temperature": 0.5}, 2), ({"sampling": "model"}, 2)])
@@ -596,7 +596,7 @@ def test_a_stored_result_gives_a_random_subset_of_its_samples() -> None:
     whole = changed(result("x", [(4, 4), (4, 0), (40, 20), (3, 1)]), judged_by="tests", judge_revisions=[1])
     assert whole.problems is not None
     whole.problems["p0"] = ProblemCount(n=4, c=4, hash="0" * 16, category="math", group="g")
-    assert stored(whole).samples_each == 4
+    assert [stored(whole).samples_each(ids) for ids in (whole.problems, ["p3"])] == [4, 3]
     part = stored(whole).result(["p0", "p1", "p3"], 3)
     assert part.problems == {
         "p0": ProblemCount(n=3, c=3, hash="0" * 16, category="math", group="g"),
