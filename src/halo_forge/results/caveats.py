@@ -216,7 +216,8 @@ def _conversation_too_long(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
-    requested = str(run.result.setting("model", "source")).partition("#")[2]  # the model's name may be --model-name
+    first_server = str(run.result.setting("model", "source")).split(", ")[0]
+    requested = first_server.partition("#")[2]  # the model's name may be --model-name
     for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_LISTED]:
         what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
         yield _on_samples("other_model", affected, what, "load the model that you mean, and start over with --fresh")

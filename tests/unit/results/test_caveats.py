@@ -755,8 +755,9 @@ def test_the_thinking_in_an_older_result_of_a_file_may_have_been_cut() -> None:
     assert caveats_of(Result.model_validate(stored))[0].advice == "sample them again with a higher token limit"
 
 
-def test_another_model_is_named_beside_the_requested_one_and_not_its_label() -> None:
-    run = {**RUN, "model": {"name": "baseline", "source": "http://localhost/v1#qwen"}}
+@pytest.mark.parametrize("source", ["http://localhost/v1#qwen", "http://a/v1#qwen, http://b/v1#qwen"])
+def test_another_model_is_named_beside_the_requested_one_and_not_its_label(source: str) -> None:
+    run = {**RUN, "model": {"name": "baseline", "source": source}}
     samples = all_right(model="llama", anomalies=(Anomaly.OTHER_MODEL,))
     (caveat,) = summarize(ProblemSet("p", "here", tuple(PROBLEMS)), samples, (1,), run, 20).caveats
     assert caveat.what.endswith("llama, not qwen")
