@@ -226,7 +226,8 @@ def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
 def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
     of_first_tries = Counter(run.result.answered_by if run.is_later_try else {})
     models = of_first_tries + Counter({name: each.samples for name, each in by_frequency(run.symptoms.models)})
-    if len(models) > max(1, len(of_first_tries)) and not run.symptoms.other_models:
+    has_other_model = run.symptoms.other_models or any(caveat.kind == "other_model" for caveat in run.result.caveats)
+    if len(models) > max(1, len(of_first_tries)) and not has_other_model:
         named = ", ".join(f"{samples} by {name}" for name, samples in models.most_common(_MAX_LISTED))
         what = f"the samples come from {len(models)} versions or providers of the model ({named})"
         advice = "name one version, and choose a gateway's provider with --request-field"

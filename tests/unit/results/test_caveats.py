@@ -817,3 +817,9 @@ def test_only_tokens_that_an_early_stop_can_save_are_counted(before: str, after:
     found = result([judged(PROBLEMS[0], 0, text=text, n_tokens=100, think_tokens=5)])
     assert found.after_code is not None
     assert found.after_code.tokens in saved
+
+
+def test_another_model_in_the_first_try_is_not_called_a_version() -> None:
+    first = judged(PROBLEMS[0], 0, Outcome.WRONG_ANSWER, model="llama", anomalies=(Anomaly.OTHER_MODEL,))
+    found = with_second_try(first, judged(PROBLEMS[0], 0, model="qwen"))
+    assert [caveat.kind for caveat in found.caveats] == ["other_model"]
