@@ -594,8 +594,8 @@ class Result(_ResultModel):
             later_tries: return one dict per try instead, with the try number under the key ``try``.
 
         Raises:
-            ResultFileError: those files are missing or damaged, or a later run has replaced them. That goes unnoticed
-                if the numbers of samples, passes and tokens are the same as before.
+            ResultFileError: those files are missing or damaged, or a later run has replaced them. That may go
+                unnoticed if each problem has as many samples and passes as before.
         """
         read = resolve_name("halo_forge.results.records:records_of")  # by name, because that module imports this one
         records: list[JSONObject] = read(self, later_tries=later_tries)
