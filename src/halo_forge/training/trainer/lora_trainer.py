@@ -107,8 +107,8 @@ class LoraTrainer:
         if base.base_model is base:  # Llama 4 misnames its backbone, which TRL calls to compute the loss
             base.base_model_prefix = "model"
         self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
-        if (self.tokenizer.pad_token_id or 0) >= len(base.get_input_embeddings().weight):
-            self.tokenizer.pad_token = None  # it has no embedding; TRL then pads with the end token
+        if self.tokenizer.pad_token_id not in range(len(base.get_input_embeddings().weight)):
+            self.tokenizer.pad_token_id = self._encoder.eos_token_id or 0  # it needs an embedding
         self._end_map = self._end_replacements(base)
         adapted = with_new_adapter(base, self.settings)
         self.model, self._layers, self._frozen = adapted.model, adapted.layers, adapted.frozen
