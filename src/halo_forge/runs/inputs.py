@@ -99,15 +99,15 @@ def fitting_problems(
     if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
         list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
     context = capabilities(model).context
-    if context is None or max(lengths) + MIN_ANSWER_TOKENS <= context:
+    if context is None or max(lengths) <= (limit := context - MIN_ANSWER_TOKENS):
         return problems
-    if not chosen.selection.fitting(context - MIN_ANSWER_TOKENS).problems:
+    if not chosen.selection.fitting(limit).problems:
         selected = f"{pluralise(len(chosen.selection.problems), 'problem')} of {problems.name} would be sampled"
         raise UserError(f"{selected}, but none fits the context of {context:,} tokens; give a longer context")
-    too_long = [length for length in lengths if length + MIN_ANSWER_TOKENS > context]
+    too_long = [length for length in lengths if length > limit]
     left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
     listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
-    return problems.fitting(context - MIN_ANSWER_TOKENS)
+    return problems.fitting(limit)
 
 
 def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | None:
