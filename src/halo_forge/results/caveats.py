@@ -513,17 +513,16 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if many samples failed for one reason, unless other caveats already explain as many failures."""
-    failure = run.result.common_failure
+    if (failure := run.result.common_failure) is None:
+        return
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
     causes = [caveat for check in kinds for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
-    if failure is not None and failure.reason == NO_CHANGE:  # an early ending explains only this reason
+    if failure.reason == NO_CHANGE:  # an early ending explains only this reason
         causes += _episodes_cut_short(run)
-    if failure is not None and sum(cause.samples or 0 for cause in causes) < failure.samples:
-        what = (
-            f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
-            f"model's skill: {failure.reason}"
-        )
+    if sum(cause.samples or 0 for cause in causes) < failure.samples:
+        share = f"{failure.samples} of {run.result.samples.total} samples"
+        what = f"{share} failed for one reason, which is seldom the model's skill: {failure.reason}"
         yield Caveat("common_failure", what, failure.advice, failure.problems, failure.samples)
 
 
