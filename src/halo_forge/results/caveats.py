@@ -273,13 +273,10 @@ def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
         return problem.shares_process or (not problem.for_training and runs_in_process(problem))
 
     if exposed := list(filter(can_be_forged, run.problems)):
-        what = (
-            f"the tests of {run.problem_share(exposed)} ran in the answer's own process, "
-            "so a cheating answer could forge a pass"
-        )
-        yield run.problem_caveat(
-            "in_process", exposed, what, "read some answers if the model was trained against a judge"
-        )
+        share = run.problem_share(exposed)
+        what = f"the tests of {share} ran in the answer's own process, so a cheating answer could forge a pass"
+        advice = "read some answers if the model was trained against a judge"
+        yield run.problem_caveat("in_process", exposed, what, advice)
 
 
 def _needs_one_process(run: _JudgedRun) -> Iterator[Caveat]:
