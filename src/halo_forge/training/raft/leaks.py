@@ -50,7 +50,7 @@ def _shows_answer(train: Problem, test: Problem) -> bool:
 
 
 def _share_repository(train: Problem, test: Problem) -> bool:
-    """A commit's ``repository`` is only a folder's name. Its `origin` is the same in all but shallow clones."""
+    """A commit's ``repository`` is only a folder's name. Its `origin` is that folder's in every full clone."""
     has_same_name = "repository" in train.metadata and train.metadata["repository"] == test.metadata.get("repository")
     workspace, project = train.project, test.project
     if workspace is None or project is None or workspace.commit is None or project.commit is None:
