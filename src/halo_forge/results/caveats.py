@@ -216,7 +216,8 @@ def _conversation_too_long(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
-    requested = str(run.result.setting("model", "source")).partition("#")[2]  # the model's name may be --model-name
+    first_server = str(run.result.setting("model", "source")).split(", ")[0]
+    requested = first_server.partition("#")[2]  # the model's name may be --model-name
     for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_LISTED]:
         what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
         yield _on_samples("other_model", affected, what, "load the model that you mean, and start over with --fresh")
@@ -225,7 +226,8 @@ def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
 def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
     of_first_tries = Counter(run.result.answered_by if run.is_later_try else {})
     models = of_first_tries + Counter({name: each.samples for name, each in by_frequency(run.symptoms.models)})
-    if len(models) > max(1, len(of_first_tries)) and not run.symptoms.other_models:
+    has_other_model = run.symptoms.other_models or any(caveat.kind == "other_model" for caveat in run.result.caveats)
+    if len(models) > max(1, len(of_first_tries)) and not has_other_model:
         named = ", ".join(f"{samples} by {name}" for name, samples in models.most_common(_MAX_LISTED))
         what = f"the samples come from {len(models)} versions or providers of the model ({named})"
         advice = "name one version, and choose a gateway's provider with --request-field"
@@ -271,13 +273,10 @@ def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
         return problem.shares_process or (not problem.for_training and runs_in_process(problem))
 
     if exposed := list(filter(can_be_forged, run.problems)):
-        what = (
-            f"the tests of {run.problem_share(exposed)} ran in the answer's own process, "
-            "so a cheating answer could forge a pass"
-        )
-        yield run.problem_caveat(
-            "in_process", exposed, what, "read some answers if the model was trained against a judge"
-        )
+        share = run.problem_share(exposed)
+        what = f"the tests of {share} ran in the answer's own process, so a cheating answer could forge a pass"
+        advice = "read some answers if the model was trained against a judge"
+        yield run.problem_caveat("in_process", exposed, what, advice)
 
 
 def _needs_one_process(run: _JudgedRun) -> Iterator[Caveat]:
@@ -511,17 +510,16 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if many samples failed for one reason, unless other caveats already explain as many failures."""
-    failure = run.result.common_failure
+    if (failure := run.result.common_failure) is None:
+        return
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
     causes = [caveat for check in kinds for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
-    if failure is not None and failure.reason == NO_CHANGE:  # an early ending explains only this reason
+    if failure.reason == NO_CHANGE:  # an early ending explains only this reason
         causes += _episodes_cut_short(run)
-    if failure is not None and sum(cause.samples or 0 for cause in causes) < failure.samples:
-        what = (
-            f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
-            f"model's skill: {failure.reason}"
-        )
+    if sum(cause.samples or 0 for cause in causes) < failure.samples:
+        share = f"{failure.samples} of {run.result.samples.total} samples"
+        what = f"{share} failed for one reason, which is seldom the model's skill: {failure.reason}"
         yield Caveat("common_failure", what, failure.advice, failure.problems, failure.samples)
 
 

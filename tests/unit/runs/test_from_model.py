@@ -377,6 +377,7 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
         store({"sampling": check(seed=1, fresh=True) | own})
         assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
         assert refusal(check, sampling="model") == other_run("sampling.seed: 1 there, 0 now")
+    assert refusal(check, sampling="model", seed=1, top_p=0.5) == other_run("sampling.top_p: null there, 0.5 now")
 
     store({"sampling": check(max_steps=2, fresh=True)})
     assert check(max_steps=3)["agent"]["max_steps"] == 3
@@ -507,3 +508,19 @@ def test_a_server_that_refuses_chat_prompts_is_known_to_get_completion_prompts()
         (first, events), (again, _) = run(model=server.url), run(model=server.url)
     assert "add --max-tokens 8192 --fresh" in events.alarms[0]
     assert first.setting("model", "prompt_style") == again.setting("model", "prompt_style") == "completion"
+
+
+@pytest.mark.parametrize(("first", "then"), [("chat", "completion"), ("completion", "chat")])
+def test_a_server_that_has_gained_or_lost_its_chat_template_adds_no_samples(first: str, then: str) -> None:
+    def act(number: int, body: Body) -> Act:
+        is_refused = "messages" in body and style == "completion"
+        return error(400, "the model has no chat template") if is_refused else Act(answer(body))
+
+    with serving(act) as server:
+        style = first
+        run(model=server.url, samples=1)
+        style = then
+        assert refusal(run, model=server.url) == other_run(f"the server takes {then} prompts now")
+        assert len(read_lines("r.samples.jsonl")) == 2
+        style = first
+        assert run(model=server.url)[0].setting("model", "prompt_style") == first

@@ -10,7 +10,7 @@ import random
 import shutil
 import statistics
 import threading
-from collections.abc import Sequence
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -39,6 +39,7 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
+from halo_forge.store.resume import requeue_judged
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Event, Listener, Note, Progress
 from halo_forge.version import JUDGE_REVISION
@@ -90,8 +91,9 @@ class SampledModel:
             original = quote_path(str(earlier.result))
             try:
                 _copy_run(earlier, own)
-                rejudge = self.spec.rejudge or self._has_outdated_verdicts(own)
-                result = self._resume_with_current_verdicts(settings | {"rejudge": rejudge})
+                if self.spec.rejudge or self._has_outdated_verdicts(own):
+                    _discard_verdicts(own)
+                result = self._resume_with_current_verdicts(settings)
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
@@ -116,11 +118,9 @@ class SampledModel:
         return any(line.get("judge_revision") != JUDGE_REVISION for line in lines)
 
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
-        """Resume the run. Judge its answers again if `settings` say so, or its verdicts came from other settings."""
+        """Resume the run. Judge its answers again if its verdicts came from other settings."""
         with suppress(JudgedDifferently):
-            result = self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
-            if not settings["rejudge"]:
-                return result
+            return self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
         return self._execute(settings | {"rejudge": True})
 
     def _execute(self, settings: dict[str, Any]) -> Result:
@@ -151,17 +151,19 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             # Resuming checks everything else, but only the prompts of the first look.
             older = earlier_problems(run, identity, problems, spec)
             stored = older.hashes if older and older.hashes else stored_hashes(identity)
-            has_same_prompts = all(_is_asked_alike(problem, stored) for problem in problems.problems)
+            had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
+            has_same_prompts = all(_is_asked_alike(problem, stored, had_tests) for problem in problems.problems)
             set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
             if safe_name(set_name) == safe_name(problems.name) and run.samples.is_file() and has_same_prompts:
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
-def _is_asked_alike(problem: Problem, stored: Hashes) -> bool:
+def _is_asked_alike(problem: Problem, stored: Hashes, had_tests: Container[object]) -> bool:
     """Whether a run's samples of `problem`, if it has any, answer the task that a model would get now."""
     # A prompt's hash lacks the files that an agent sees, and the names from the tests that are added to the prompt.
-    if problem.is_tree or (problem.tests is not None and not problem.prompt_starts_program):
+    involves_tests = problem.tests is not None or problem.id in had_tests
+    if problem.is_tree or (involves_tests and not problem.prompt_starts_program):
         return stored["hashes"].get(problem.id) in (None, problem.hash)
     return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
 
@@ -169,8 +171,10 @@ def _is_asked_alike(problem: Problem, stored: Hashes) -> bool:
 def _name_in_run(result: Path, name: str) -> str:
     """A run's own name for its model, if `name` was made from that name or from its server's URL; else `name`."""
     with suppress(OSError, ValueError, LookupError, TypeError):
-        url, _, served = str(read_document(result)["run"]["model"]["source"]).partition("#")
-        own = str(read_document(RunFiles.of(result).run)["model"]["name"])  # a server's ignores --model-name
+        files = RunFiles.of(result)
+        described = read_document(result if result.exists() else files.pending)
+        url, _, served = str(described["run"]["model"]["source"]).partition("#")
+        own = str(read_document(files.run)["model"]["name"])  # a server's ignores --model-name
         if name in map(safe_name, (own, served or own, url, url.removesuffix("/v1"))):
             return own
     return name
@@ -186,6 +190,12 @@ def _copy_run(run: RunFiles, copy: RunFiles) -> None:
                 os.utime(target, (source.stat().st_atime, source.stat().st_mtime))
         for later_try in run.of_all_tries():  # not with `copytree`, which would copy a folder's write protection
             _copy_run(later_try, RunFiles.of(copy.tries / later_try.result.name))
+
+
+def _discard_verdicts(copy: RunFiles) -> None:
+    with store_errors(copy.result):
+        for run in (copy, *copy.of_all_tries()):
+            requeue_judged(run, keeps_backup=False)  # the original has them
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,10 +227,9 @@ class StoredResult:
                 )
         return [replace(problem, group=count.group or problem.group) for problem, count in shared]
 
-    @property
-    def samples_each(self) -> int:
-        """The result's usual number of samples per problem (the median, since a few may be unjudged)."""
-        return statistics.median_low(count.n for count in (self.whole.problems or {}).values())
+    def samples_each(self, ids: Iterable[str]) -> int:
+        """The result's usual number of samples for these problems (the median, since a few may be unjudged)."""
+        return statistics.median_low((self.whole.problems or {})[without_home(name)].n for name in ids)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""

@@ -352,9 +352,10 @@ def _max_samples(
     problems: Sequence[Problem], sides: Sequence[Contender], settings: DecideSettings, listener: Listener
 ) -> int:
     limit = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
+    ids = [problem.id for problem in problems]
     for side in sides:
-        if isinstance(side, StoredResult) and side.samples_each < limit:
-            limit = side.samples_each
+        if isinstance(side, StoredResult) and side.samples_each(ids) < limit:
+            limit = side.samples_each(ids)
             listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
     if settings.sampling == "model" and "temperature" not in settings.chosen_sampling():
         return limit  # the temperatures are not known before the models are opened

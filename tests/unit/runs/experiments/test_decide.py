@@ -605,7 +605,7 @@ def test_a_stored_result_gives_a_random_subset_of_its_samples() -> None:
     whole = changed(result("x", [(4, 4), (4, 0), (40, 20), (3, 1)]), judged_by="tests", judge_revisions=[1])
     assert whole.problems is not None
     whole.problems["p0"] = ProblemCount(n=4, c=4, hash="0" * 16, category="math", group="g")
-    assert stored(whole).samples_each == 4
+    assert [stored(whole).samples_each(ids) for ids in (whole.problems, ["p3"])] == [4, 3]
     part = stored(whole).result(["p0", "p1", "p3"], 3)
     assert part.problems == {
         "p0": ProblemCount(n=3, c=3, hash="0" * 16, category="math", group="g"),
@@ -901,12 +901,13 @@ def test_the_copy_of_a_write_protected_run_can_get_more_tries() -> None:
     assert Path("out/bad.tries").stat().st_mode == Path("out/same.tries").stat().st_mode
 
 
-def test_an_earlier_run_is_not_reused_if_the_tests_may_have_asked_for_another_name() -> None:
+@pytest.mark.parametrize("now", [{"tests": "assert plus(1) == 1"}, {"cases": [{"expected_output": "1"}]}])
+def test_an_earlier_run_is_not_reused_if_the_tests_may_have_asked_for_another_name(now: dict[str, Any]) -> None:
     python = {"language": "python", "cases": None}
     write_problems("a", tests="assert add(1) == 1", **python)
     run(model=BAD, samples=1, output=None)
     assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
-    write_problems("a", tests="assert plus(1) == 1", **python)
+    write_problems("a", **python | now)
     assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
 
 
@@ -949,3 +950,23 @@ def test_a_part_without_pytest_has_the_judge_of_the_whole_set() -> None:
     whole = changed(whole, run=whole.run | {"verifier": "python", "tools": {"python": "3", "pytest": "8"}})
     part = changed(whole, path="b.json", run=whole.run | {"verifier": "auto", "tools": {"python": "3"}})
     assert obstacles([whole, part]) == []
+
+
+def test_a_copy_that_is_stopped_does_not_keep_the_verdicts_of_an_old_judge() -> None:
+    def stop_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress):
+            cancel.set()
+
+    run(model=BAD, samples=1, limit=2, output=None)
+    earlier, cancel = "results/bad-p.samples.jsonl", threading.Event()
+    write_lines(earlier, [line | {"judge_revision": 1} for line in read_lines(earlier)])
+    with pytest.raises(Cancelled):
+        decide([BAD, SAME], "p.jsonl", options(max_samples=1), stop_at_the_start, cancel)
+    assert decided(BAD, SAME, max_samples=1)[0].baseline.judge_revisions == (JUDGE_REVISION,)
+
+
+def test_the_stopped_run_of_a_bare_url_is_found() -> None:
+    run(model=BAD, samples=1, limit=1, output=None)
+    Path("results/bad-p.json").unlink()
+    write_lines("results/bad-p.pending.jsonl", [{"run": {"model": {"source": "http://host/v1#bad"}}}])
+    assert len(earlier_runs("http---host-v1", spec(), load_problems("p.jsonl"))) == 1
