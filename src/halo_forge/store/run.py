@@ -138,7 +138,7 @@ class RunStore(Closeable):
             if resumed is None:
                 back_up_run(files)
             elif not has_texts(files):  # they were deleted, so what belongs to them must not pass to the new ones
-                if files.tries.exists() or files_with_work(files):
+                if files.tries.exists() or files.result in files_with_work(files):
                     disk.back_up(files, [files.tries, files.result])
                 disk.remove(files.hardware)
                 identity = with_earlier_times(identity, ())

@@ -215,13 +215,10 @@ def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
         checkpoints = Checkpoints(Job(tmp_path, paths.examples, paths.work, TrainSettings()))
         (checkpoints.folder / "checkpoint-5").mkdir(parents=True)
         checkpoints.commit(Checkpoint(checkpoints.folder / "checkpoint-5", (), None, earlier_s))
-    writes_its_files = [
-        "touch",
-        *(str(paths.work / name) for name in (ADAPTER, FINAL_MODEL, FIGURES)),
-        str(paths.energy),
-    ]
+        paths.energy.touch()  # of the steps before the checkpoint
+    writes_its_files = ["touch", *(str(paths.work / name) for name in (ADAPTER, FINAL_MODEL, FIGURES))]
     monkeypatch.setattr(child, "python_module", lambda *_: ["/usr/bin/env", *writes_its_files])
 
-    seconds = Trainer(1, threading.Event(), ignore).train(tmp_path, paths, TrainSettings())
+    seconds = Trainer(1, threading.Event(), ignore, hardware_metrics=True).train(tmp_path, paths, TrainSettings())
     assert paths.energy.exists() != is_resumed
     assert (seconds >= earlier_s) == is_resumed
