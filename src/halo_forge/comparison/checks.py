@@ -134,7 +134,8 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
             hint = ", which is a shard; benchmark merge joins the shards of a run"
         elif unjudged and not has_other_set:
             subject = pluralise(unjudged, "sample is", "samples are")
-            hint = f", where {subject} missing or not judged; run its command again"
+            advice = "run its command again" if "sampling" in lacking.run else "its samples may also lack that problem"
+            hint = f", where {subject} missing or not judged; {advice}"
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
             f"in {quote_path(lacking.path)}{hint})"

@@ -3,38 +3,29 @@
 from __future__ import annotations
 
 import math
+from array import array
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from dataclasses import dataclass, field
 
 from halo_forge.store import Times
 
-_MAX_PERIODS = 4096  # older periods are only kept as a sum, so that memory does not grow with the samples
 
-
-@dataclass(slots=True)
 class _Periods:
-    """A union of time intervals. Samples arrive in the order in which they finish, so old intervals rarely change."""
+    """A union of time intervals. Each takes 16 bytes. None is dropped, because a slow sample may span them all."""
 
-    starts: list[float] = field(default_factory=list)
-    ends: list[float] = field(default_factory=list)
-    settled_s: float = 0.0  # total length of the old periods that were dropped from the lists
-    settled_until: float = -math.inf  # end of the last dropped period
+    def __init__(self) -> None:
+        self._starts, self._ends = array("d"), array("d")
 
     def add(self, start: float, end: float) -> None:
-        start = max(start, self.settled_until)
         if end <= start:
             return
-        first, last = bisect_left(self.ends, start), bisect_right(self.starts, end)  # periods that overlap the new one
-        self.starts[first:last] = [min([start, *self.starts[first:last]])]
-        self.ends[first:last] = [max([end, *self.ends[first:last]])]
-        if len(self.starts) > _MAX_PERIODS:
-            self.settled_until = self.ends.pop(0)
-            self.settled_s += self.settled_until - self.starts.pop(0)
+        overlapping = slice(bisect_left(self._ends, start), bisect_right(self._starts, end))
+        self._starts[overlapping] = array("d", [min([start, *self._starts[overlapping]])])
+        self._ends[overlapping] = array("d", [max([end, *self._ends[overlapping]])])
 
     @property
     def seconds(self) -> float:
-        return self.settled_s + math.fsum(end - start for start, end in zip(self.starts, self.ends, strict=True))
+        return math.fsum(end - start for start, end in zip(self._starts, self._ends, strict=True))
 
 
 class JudgingTime:

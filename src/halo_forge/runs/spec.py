@@ -11,7 +11,7 @@ Nothing is opened here. `halo_forge.runs.execute` checks whether the files and t
 from __future__ import annotations
 
 import inspect
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields, replace
 from datetime import date
 from os.path import expanduser
@@ -255,6 +255,10 @@ class RunSettings(ScoreSettings, frozen=True):
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2, or leave it out")
         return self
+
+    def _first_given(self, names: Iterable[str]) -> str | None:
+        """A single try works everywhere. It is given to override a suite's ``tries``."""
+        return super()._first_given(name for name in names if name != "tries" or self.max_tries > 1)
 
     def _refuse_single_answer_settings(self, advice: str) -> None:
         if name := self._first_given(_NOT_FOR_AGENTS):

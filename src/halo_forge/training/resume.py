@@ -21,6 +21,7 @@ from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside, set_aside_from
+from halo_forge.store.reopening import stored_samples
 from halo_forge.training.done_marker import NAME as DONE_MARKER
 from halo_forge.training.done_marker import is_complete, lock_directory
 from halo_forge.training.enums import References
@@ -79,8 +80,7 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
         files.atomic_write(paths.plan, [encode_document(requested)])
-    if plan.go_on:
-        _discard_orphaned_adapters(paths, plan.cycles)
+    _discard_orphaned_adapters(paths, plan)
     _set_aside_outdated_scores(paths, max(plan.cycles, stored["cycles"] if stored else 0))
 
     for part in SPLITS:  # after the plan, which identifies them as ours
@@ -135,9 +135,17 @@ def _changeable_fields(paths: RunPaths) -> frozenset[str]:
     """
     if any(test.final.exists() for test in paths.tests()):
         return frozenset({"control"})
-    if any(files_with_work(RunFiles.of(cycle.samples)) for cycle in paths.cycles(2)):  # cycle 1 may be deleted
+    if any(_has_answers(RunFiles.of(cycle.samples)) for cycle in paths.cycles(2)):  # cycle 1 may be deleted
         return _CHANGEABLE_FIELDS
     return _CHANGEABLE_FIELDS | {"teacher"}  # so that a wrong address can be corrected
+
+
+def _has_answers(phase: RunFiles) -> bool:
+    """Whether a phase has more than the errors of failed requests."""
+    work = set(files_with_work(phase))
+    if {stored.sample.error is not None for stored in stored_samples(phase, lambda _: True)} == {True}:
+        work -= {phase.samples, phase.generated}
+    return bool(work)
 
 
 def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
@@ -153,10 +161,20 @@ def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSON
     return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
 
 
-def _discard_orphaned_adapters(paths: RunPaths, cycles: int) -> None:
-    """With ``--continue``, a cycle that kept only its adapter is trained again if the model below it is."""
-    for parent, cycle in pairwise(paths.cycles(cycles)):
-        if is_complete(cycle.root) and not (is_complete(parent.root) or has_merged_weights(cycle)):
+def trained_cycles(paths: RunPaths, plan: Plan) -> list[CyclePaths]:
+    """The cycles that need no training. With ``--continue``, one that kept only its adapter needs the model below."""
+    trained: list[CyclePaths] = []
+    for number, cycle in enumerate(paths.cycles(plan.cycles), 1):
+        has_parent = not plan.go_on or number == 1 or paths.cycle(number - 1) in trained
+        if is_complete(cycle.root) and (has_parent or has_merged_weights(cycle)):
+            trained.append(cycle)
+    return trained
+
+
+def _discard_orphaned_adapters(paths: RunPaths, plan: Plan) -> None:
+    trained = trained_cycles(paths, plan)
+    for cycle in paths.cycles(plan.cycles):
+        if is_complete(cycle.root) and cycle not in trained:
             set_aside(cycle.root / DONE_MARKER)
             cycle.selection.unlink(missing_ok=True)
 
@@ -200,6 +218,8 @@ def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONO
     for training in (*paths.cycles(stored["cycles"]), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
+    if stored.get("teacher") != requested.get("teacher") and not _has_answers(RunFiles.of(paths.cycle(1).samples)):
+        _set_aside_phase(paths.cycle(1).samples)
     if _has_corrected_problems(paths, stored, requested):
         files.atomic_write(paths.corrected, [])
 

@@ -168,6 +168,10 @@ def test_a_problem_that_could_not_be_judged_is_said_so() -> None:
     (found,) = obstacles([result("a", PAIRS), changed(result("b", PAIRS[:2]), unscored=4)])
     assert found.endswith("(p2 is not in b.json, where 4 samples are missing or not judged; run its command again)")
 
+    scored = {name: value for name, value in RUN.items() if name != "sampling"}
+    (found,) = obstacles([result("a", PAIRS, scored), changed(result("b", PAIRS[:2], scored), unscored=4)])
+    assert found.endswith("missing or not judged; its samples may also lack that problem)")
+
 
 @pytest.mark.parametrize(
     ("count", "hint"), [(2, ""), (3, ""), (4, ", where 1 sample is missing or not judged; run its command again")]

@@ -29,5 +29,9 @@ def test_a_long_run_loses_no_time() -> None:
     assert seconds(*((0, 2 * number, 2 * number + 1) for number in range(10_000))) == 10_000
 
 
+def test_a_slow_sample_counts_whole_beside_many_quick_ones() -> None:
+    assert seconds(*((0, 2 * number, 2 * number + 1) for number in range(10_000)), (0, 0, 20_000)) == 20_000
+
+
 def test_without_times_it_is_unknown() -> None:
     assert seconds() is None

@@ -252,3 +252,9 @@ def test_a_data_frame_loses_the_nulls_in_a_column_of_objects() -> None:
 @pytest.mark.parametrize("name", ["compile_flags", "stop"])
 def test_a_table_is_not_taken_for_the_list_of_its_keys(name: str) -> None:
     assert "{'cpp': '-O2'}: give a " in refusal(spec, **{name: {"cpp": "-O2"}})
+
+
+def test_a_single_try_suits_an_agent_and_a_gap() -> None:
+    assert RunSpec(model="m", prompts="demo", agent=True, tries=1).max_tries == 1
+    gap = Problem("p", "x = ", Language.PYTHON, suffix="\n")
+    assert RunSpec(model="m", prompts="demo", tries=1).for_problems([gap]).max_tries == 1

@@ -915,6 +915,16 @@ def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
     check_resumable(place, replace(PLAN, teacher=Teacher("big")), knows_base=True)
 
 
+@pytest.mark.parametrize("error", ["the model is not available", None])
+def test_a_teacher_can_be_replaced_if_it_gave_only_errors(tmp_path: Path, error: str | None) -> None:
+    place, one = begun(tmp_path, done=0), candidate("a", 0)
+    stored = RunFiles.of(place.cycle(1).samples).samples
+    stored.write_bytes(encode_judged(JudgedSample(replace(one.sample, error=error), one.verdict, Times())))
+    with nullcontext() if error else pytest.raises(StoreError, match="teacher"):
+        claim(place, replace(PLAN, teacher=Teacher("big")))
+    assert stored.exists() is (error is None)
+
+
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_a_phase_advises_to_resume_only_if_the_run_was_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stopped: bool

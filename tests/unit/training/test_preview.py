@@ -94,6 +94,17 @@ def test_the_sham_needs_room_again_if_a_cycle_does(
     assert set_up(tmp_path, control="sham").checked_disk().trainings == left
 
 
+@pytest.mark.parametrize(("go_on", "left"), [(True, 2), (False, 1)])
+def test_the_plan_trains_an_adapter_on_a_deleted_model_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, go_on: bool, left: int
+) -> None:
+    monkeypatch.setattr("halo_forge.training.raft.preview.model_bytes", lambda _: 1)
+    (tmp_path / "cycle_2").mkdir()
+    done_marker.mark_complete(tmp_path / "cycle_2", [])
+    setup = set_up(tmp_path)
+    assert replace(setup, plan=replace(setup.plan, cycles=2, go_on=go_on)).checked_disk().trainings == left
+
+
 def test_long_prompts_are_planned_only_if_they_fit(tmp_path: Path) -> None:
     setup = set_up(tmp_path)
     test = tuple(replace(problem, prompt_tokens=500 * n) for n, problem in enumerate(setup.parts.test, start=1))

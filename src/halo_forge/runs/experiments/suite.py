@@ -51,7 +51,7 @@ class SuiteResult:
     Attributes:
         table: one row per model and one column per benchmark. Its remarks list the `failures`.
         results: keyed by (model name, benchmark name). A server without a model name is keyed by its address.
-        failures: with the same keys, why a cell has no result, or has samples that could not be judged.
+        failures: with the same keys, why a cell has failed, or has samples that could not be judged.
     """
 
     table: Leaderboard
@@ -103,10 +103,12 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
         elif result is not None:  # a shard has none if none of its problems fits the context
             _record_as_complete(suite, spec, checked.digests[title])
     if not results:
-        raise HaloForgeError("no run of the suite has a result; fix the causes above, and run the same command again")
+        advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
+        raise HaloForgeError(f"no run of the suite has a result; {advice}")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{_title(*cell)} failed: {why}" for cell, why in failures.items())
-    table = replace(table, remarks=(*failed, *table.remarks))
+    empty = (f"{_title(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)
+    table = replace(table, remarks=(*failed, *empty, *table.remarks))
     if page is not None:
         write_comparison_page(page, table, listener)
     return SuiteResult(table, results, failures)

@@ -46,7 +46,7 @@ from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_tool_calling, solver_of, student_sampling
 from halo_forge.training.raft.loop import is_drawn
 from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
-from halo_forge.training.resume import with_outdated_samples
+from halo_forge.training.resume import trained_cycles, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.training.teacher import for_teacher, teacher_errors
@@ -79,18 +79,21 @@ class Setup:
         if self.spec.fresh or not self.paths.cycle(1).figures.exists():
             check_enough_steps(self.plan, self.parts.train)
 
+    def finished_trainings(self) -> list[CyclePaths]:
+        """The cycles and the sham whose models the run will keep. The sham is trained again with any cycle."""
+        if self.spec.fresh:
+            return []
+        finished = trained_cycles(self.paths, self.plan)
+        has_sham = self.plan.control is not None and is_complete(self.paths.sham.root)
+        return [*finished, self.paths.sham] if has_sham and len(finished) == self.plan.cycles else finished
+
     def checked_disk(self) -> DiskNeeds:
         """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
-        plan, paths = self.plan, self.paths
-        trainings = paths.cycles(plan.cycles)
-        finished = [] if self.spec.fresh else [training for training in trainings if is_complete(training.root)]
-        if plan.control is not None:
-            if finished == trainings and is_complete(paths.sham.root):  # it is trained again with any cycle
-                finished.append(paths.sham)
-            trainings.append(paths.sham)
+        plan, paths, finished = self.plan, self.paths, self.finished_trainings()
+        trainings = plan.cycles + (plan.control is not None)
         keep, merged = KeepMerged(self.spec.keep_merged), sum(map(has_merged_weights, finished))
 
-        disk = DiskNeeds(len(trainings) - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)
+        disk = DiskNeeds(trainings - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)
         if student_sampling(plan).offers_tools:  # llama.cpp samples it from a temporary GGUF file
             disk = replace(disk, exported=disk.model)
         disk.check(paths.root)
@@ -104,7 +107,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
     if fresh and plan.greedy_test is None and not plan.settings.is_agent:  # the stored model may have thought
         plan = replace(plan, greedy_test=True)
-    cycles = paths.cycles(plan.cycles)
+    cycles, finished = paths.cycles(plan.cycles), setup.finished_trainings()
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
@@ -113,7 +116,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         judgeable = [problem for problem in _fitting(title, problems, engine.context) if problem.fault is None]
         workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
         trainings = {"dev": [CyclePaths(output.parent)], "final": cycles, "sham": [*cycles, paths.sham]}
-        is_kept = not fresh and all(is_complete(training.root) for training in trainings.get(output.stem, ()))
+        is_kept = not fresh and all(training in finished for training in trainings.get(output.stem, ()))
         is_kept = is_kept and output not in outdated
         run = workload.plan(title, output, engine, peek(RunFiles.of(output)) if is_kept else StoredProgress())
         if is_kept and _is_sampled(output, plan, paths):  # a cycle may have needed fewer samples than its limit

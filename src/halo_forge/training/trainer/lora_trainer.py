@@ -210,7 +210,8 @@ class LoraTrainer:
             return _TRIAL_LEARNING_RATE
         if self.settings.learning_rate is not None:
             return self.settings.learning_rate
-        return default_learning_rate(self.config.get_text_config().hidden_size)
+        width = getattr(self.config.get_text_config(), "hidden_size", None)  # BLT has one for each of its parts
+        return default_learning_rate(width or self.model.get_input_embeddings().weight.shape[1])
 
     def _free_memory(self) -> int:
         return capacity.free_memory() if self.device == "cpu" else usable_memory(self.device)

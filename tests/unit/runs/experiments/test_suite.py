@@ -498,4 +498,7 @@ def test_a_shard_in_which_no_problem_fits_is_not_complete(monkeypatch: pytest.Mo
     change_problems(monkeypatch, a={"prompt_tokens": 500}, b={"prompt_tokens": 64_000})
     with serving(context=6000) as server:
         for _ in range(2):
-            assert refusal(measured, suite(server.url, shard="2/2"), kind=HaloForgeError).startswith("no run")
+            message = refusal(measured, suite(server.url, shard="2/2"), kind=HaloForgeError)
+            assert message == "no run of the suite has a result; its shard has no problem left"
+        found = run_suite(suite(M, server.url, shard="2/2"), ignore, threading.Event())
+    assert (found.failures, found.table.remarks[0].endswith("its shard has no problem left")) == ({}, True)
