@@ -539,6 +539,13 @@ def test_a_budget_is_the_next_step_only_if_it_can_help(sample: dict[str, Any], s
     assert any("--think-budget" in command for _, command in steps) is is_suggested
 
 
+@pytest.mark.parametrize(("outcome", "is_suggested"), [(Outcome.WRONG_ANSWER, True), (Outcome.TIME_LIMIT, False)])
+def test_more_samples_are_no_next_step_after_a_common_failure(outcome: Outcome, is_suggested: bool) -> None:
+    found = result(all_right(outcome=outcome), max_tokens=512, temperature=0.7)
+    found = found.model_copy(update={"path": "r.json", "run": found.run | {"samples": 2}, "pass_at_k": {10: None}})
+    assert any("--samples" in command for _, command in next_steps(found, "", str, has_page=True)) is is_suggested
+
+
 def test_a_later_try_may_have_reached_its_problems_own_limit() -> None:
     problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=8))
     problems, first = ProblemSet("p", "here", (problem,)), judged(problem, 0, Outcome.WRONG_ANSWER)
