@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import shutil
+from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -44,22 +46,22 @@ def test_nothing_changes(language: Language, flags: tuple[str, ...] | None, coun
 
 
 @pytest.mark.parametrize("language", [Language.C, Language.CPP])
-def test_assembly_sections_and_pasted_tokens_give_the_same_program(language: Language, sandbox: Sandbox) -> None:
-    quick, plain = sides(sandbox, language)
-    includes = b"#include <stdio.h>\n"
-    assert built_header(quick.verifier.header_caches[language], includes) is not None
-    source = includes.decode() + (
-        "#define JOIN(a, b) a##b\n"
-        '__asm__(".globl mark\\nmark:");\n'
-        '__attribute__((used, section("own"))) static int JOIN(ans, wer) = 42;\n'
-        'int main(void) { __asm__ volatile("here%=:" ::); printf("%d\\n", answer); }\n'
-    )
-    problem = Problem("p", "", language, cases=(Case("", "42\n"),))
-
-    verdict, program = quick.judged(problem, source)
+@pytest.mark.parametrize(("needs", "compiles"), [("printf", 1), ("__tls_get_addr", 2)])
+def test_only_what_needs_a_rare_library_is_linked_twice(
+    needs: str, compiles: int, language: Language, sandbox: Sandbox
+) -> None:
+    quick, _ = sides(sandbox, language)
+    before = quick.seen.compiles
+    external = "extern" if language is Language.C else 'extern "C"'
+    source = f"{external} int {needs}(const char *, ...);\nint main() {{ return {needs}(0) < 0; }}\n"
+    verdict, program = quick.judged(Problem("p", "", language), source)
     assert verdict.passed
-    assert "-include" in quick.seen.argv
-    assert (verdict, program) == plain.judged(problem, source)
+    assert program
+    assert quick.seen.compiles == before + compiles
+    if compiles == 1:
+        (place,) = (Path(word.removeprefix("-B")) for word in quick.seen.argv if word.startswith("-B"))
+        assert b"AS_NEEDED" not in (place / "libc.so").read_bytes()
+        assert (place / "collect2").resolve() == Path(shutil.which("ld") or "").resolve()
 
 
 def build_headers(quick: Side, language: Language) -> None:

@@ -56,12 +56,33 @@ _BODIES = {
         ' printf("%d\\n", f(__LINE__)); }',
         'static int a[4];\nint main(void) { assert(sizeof a > 1); printf("%.3f %d\\n", sqrt(2.0), a[1]); }',
         "int main(void) { struct s v; gets(0); bool b = missing(3); return undeclared + b; }",
+        # What the libraries have that are only linked in case they are needed, and what two of them have.
+        "double frexp(double, int *), pow(double, double);\nint main(void) {\n    volatile double x = 8;\n    int e;\n"
+        '    double m = frexp(x, &e);\n    printf("%f %d %f\\n", m, e, pow(x, 0.5));\n}',
+        "int count(void *c, void *n) { ++*(int *) n; return 0; }\nint _Unwind_Backtrace();\n"
+        'int main(void) { int n = 0; _Unwind_Backtrace(count, &n); printf("%d\\n", n > 0 ? 42 : 0); }',
+        "typedef double two __attribute__((vector_size(16)));\ntwo _ZGVbN2v_sin(two);\n"
+        'int main(void) { two a = {0, 0}; a = _ZGVbN2v_sin(a); printf("%f\\n", a[0]); }',
+        "extern void *__libc_stack_end, *unknown __attribute__((weak));\n"
+        'int main(void) { printf("%d\\n", __libc_stack_end && !&unknown ? 42 : 0); }',
         '__thread int kept = 3;\n__int128 big = 7;\nint main(void) { printf("%d\\n", (int) (big * 18 / kept)); }',
+        # What a library has that the program has too, and names that a linker may take in another order.
+        "int regcomp(int x) { return x; }\nint index[3], y1 = 4;\n"
+        'int main(void) { printf("%d\\n", regcomp(y1) + index[1]); }',
+        'void _IO_puts(char *text) { printf("%s!\\n", text); }\n'
+        'int main(void) { puts("mine?"); return fputs("or", stdout) < 0; }',
+        "extern char **environ, *optarg;\n"
+        'int main(void) { fputs("", stderr); printf("%d\\n", environ && !optarg ? 42 : 0); }',
         '__attribute__((__CONCAT(visi,bility)("hidden"),noinline)) int dsbwd(int x) { return x * 3; }\n'
         '__attribute__((visi\\\n\\\nbility("hidden"),noinline)) int pqeuet(int x) { return x * 5; }\n'
         "int main(int c, char **v) { return dsbwd(c) + pqeuet(c) > 100; }",
         '__attribute__((used,section(".gnu_debuglink"))) static void f(double*x){*x=__builtin_cexpi(*x);}\n'
         'int main(void) { puts("42"); }',
+        "int __libc_start_main(void) { return 0; }\nint main(void) { return 0; }",
+        "extern int optind, daylight, sys_nerr;\n"
+        'int main(void) { printf("%d\\n", optind + daylight + sys_nerr); fprintf(stdout, "!"); }',
+        "extern int optind;\nextern char *program_invocation_name;\n"
+        'int main(void) { optind += *program_invocation_name; printf("%d\\n", optind); }',
         "double pow(double a, double b) { return 42; }\n"
         'int main(void) { volatile double x = 3; printf("%.0f\\n", pow(x, x)); }',
     ),

@@ -30,7 +30,7 @@ from halo_forge.sandbox.base import Command
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.headers import PREFIX_HEADER, Headers, build_header, is_up_to_date
+from halo_forge.verifiers.headers import PREFIX_HEADER, Headers, build_header, is_up_to_date, may_affect_linker
 from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, Toolchain
 
@@ -47,12 +47,14 @@ class HeaderCache:
     Attributes:
         build: builds a header from the includes in a directory.
         identity: everything that the built files depend on, apart from the includes.
+        fast_args: additional compiler arguments, which only save time or make the compile fail.
         settings: the language's settings, which say when a header is worth building.
     """
 
     build: Callable[[bytes, Path], None]
     identity: object
     name: str
+    fast_args: tuple[str, ...]
     settings: Headers
     _uses: Counter[bytes] = field(default_factory=Counter)  # how often each block of includes had no header
     _tried: set[bytes] = field(default_factory=set)  # the blocks of includes for which a build was started
@@ -66,11 +68,12 @@ class HeaderCache:
         flags = (*spec.flags, *spec.libraries)
         if not speedups_enabled() or headers is None:
             return None
-        if not all(re.fullmatch(headers.flags, flag) for flag in flags):
+        if any(not re.fullmatch(headers.flags, flag) or may_affect_linker(os.fsencode(flag)) for flag in flags):
             return None
 
         fill_in = partial(toolchain.argv, names=SourceNames(PREFIX_HEADER), limits=template.limits)
         expand, precompile = tuple(fill_in(headers.expand)), tuple(fill_in(headers.precompile))
+        fast_args = tuple(fill_in(headers.fast_args)) if toolchain.has_warm_files else ()
         compiler = os.stat(toolchain.tools[spec.compiler])
         identity = (
             _FORMAT,
@@ -83,7 +86,7 @@ class HeaderCache:
             sorted(template.env.items()),
         )
         build = partial(build_header, template, context.run, expand, precompile)
-        return cls(build, identity, name=spec.compiler, settings=headers)
+        return cls(build, identity, name=spec.compiler, fast_args=fast_args, settings=headers)
 
     @contextmanager
     def lease(self, includes: bytes) -> Iterator[Path | None]:
@@ -164,7 +167,7 @@ def _build(command: Command, run: Callable[[Command], Execution], directory: Pat
 
 
 def _make_readable(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    """Make an archive member readable for everybody and owned by the current user."""
+    """Make an archive member, which may be a link to a tool, readable for everybody and owned by the current user."""
     is_executable = member.mode & 0o100
     member.mode = 0o755 if member.isdir() or is_executable else 0o644
     member.uid, member.gid, member.uname, member.gname = os.geteuid(), os.getegid(), "", ""

@@ -40,7 +40,7 @@ from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, fai
 from halo_forge.verifiers.caches import HeaderCache, cached_files
 from halo_forge.verifiers.frameworks import cpp, java, javascript
 from halo_forge.verifiers.frameworks.base import TestFramework, with_report
-from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, mentions_only
+from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
 from halo_forge.verifiers.output_comparison import run_cases
@@ -334,19 +334,18 @@ class CompiledVerifier:
         return {file_name: execution.result}, warned
 
     def _compile_fast(self, toolchain: Toolchain, names: SourceNames, command: Command) -> Execution | None:
-        """Compile with precompiled headers, if available; ``None`` if that might change the result.
-
-        The compiler writes straight to the command's result, which saves a shell even if there is no header.
-        """
+        """Compile with precompiled headers, if available; ``None`` if that might change the result."""
         cache, source = self.header_caches.get(toolchain.spec.language), command.files[names.source]
-        if cache is None:
+        if cache is None or may_affect_linker(source):
             return None
         compiler, *arguments = toolchain.argv(toolchain.spec.compile, names, command.limits)
         with cache.lease(leading_includes(source)) as directory:
+            if directory is None and not cache.fast_args:
+                return None
             include = () if directory is None else ("-include", str(directory / PREFIX_HEADER))
             # Make the directory of all headers visible, so that one zygote can serve compiles with any of them.
             read_only = command.read_only if directory is None else (*command.read_only, directory.parent)
-            argv = (compiler, *include, *arguments, *TO_RESULT)
+            argv = (compiler, *include, *cache.fast_args, *arguments, *TO_RESULT)
             execution = self.context.run(replace(command, argv=argv, read_only=read_only))
         if execution.killed_by is not None:
             return None

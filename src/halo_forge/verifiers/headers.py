@@ -49,6 +49,8 @@ class Headers:
         flags: a pattern that every flag has to match. Precompiled headers are not used with unknown flags.
         expand: preprocesses `TWICE`, with macro definitions (``-dD``) and without line markers (``-P``).
         precompile: builds the precompiled header of `PREFIX_HEADER`.
+        fast_args: additional arguments, used if `CompiledLanguage.warm` could be built. With the known flags they only
+            save time or make the compile fail.
         eager: how many headers each process builds when they are first needed.
         min_uses: how often any further header has to be needed before it is built. Building it takes about as long as
             it saves in that many compiles.
@@ -57,6 +59,7 @@ class Headers:
     flags: str
     expand: tuple[str, ...]
     precompile: tuple[str, ...]
+    fast_args: tuple[str, ...] = ()
     eager: int = 8
     min_uses: int = 3
 
@@ -143,6 +146,19 @@ def is_up_to_date(directory: Path) -> bool:
         return all(_file_fingerprint(path) == [path, size, mtime_ns] for path, size, mtime_ns in record["read"])
     except (OSError, ValueError, KeyError, TypeError):
         return False
+
+
+# Text that may define a symbol which affects the linker although nothing refers to it, or that may hide such text:
+# asm, a section attribute, token pasting, or a word that is split over two lines.
+_AFFECTS_LINKER = re.compile(
+    rb"asm|symver|(?:\b|__)section(?:__)?\b|\.gnu\.|##|%:%:|\?\?=|__CONCAT|__REDIRECT"
+    rb"|[\w#%:?](?:(?:\\|\?\?/)[ \t\f\v\0]*\r?\n)+[\w#%:?=/]"
+)
+
+
+def may_affect_linker(text: bytes) -> bool:
+    """Whether a source or a flag may make the linker behave differently than for an ordinary program."""
+    return _AFFECTS_LINKER.search(text) is not None
 
 
 _WHITE_SPACE = re.compile(rb"(?:[ \t\n]|\r\n)*")

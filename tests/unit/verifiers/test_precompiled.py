@@ -26,6 +26,7 @@ from halo_forge.verifiers.headers import (
     is_idempotent,
     is_up_to_date,
     leading_includes,
+    may_affect_linker,
     mentions_only,
 )
 from halo_forge.verifiers.languages.c import GCC
@@ -135,7 +136,7 @@ class TestHeaderCache:
     ) -> HeaderCache:
         template = Command(argv=("compiler",), limits=LIMITS)
         build = partial(build_header, template, run or self._run, ("cc", "-E"), ("cc",))
-        return HeaderCache(build, identity, "cc", Headers("", (), (), **settings))
+        return HeaderCache(build, identity, "cc", (), Headers("", (), (), **settings))
 
     def test_made_when_first_needed_then_from_the_cache(self) -> None:
         headers = self._headers()
@@ -296,3 +297,22 @@ def _made(headers: HeaderCache, block: bytes = BLOCK) -> Path:
     place = _look(headers, block)
     assert place is not None
     return place
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        b'__asm__(".globl x");', b'__attribute__((section("x"))) int y;', b"__section__", b"#define A(x) x##m",
+        b"__CONCAT(as, m)", b"a\\\nsm", b"a\\\n\\ \nsm", b"a\\\0\nsm", b"a?" b"?/\r\nsm", b"%:%:",
+        b"-DX=__asm__", b".gnu.warning.x",
+    ],
+)  # fmt: skip
+def test_what_may_speak_to_the_linker(text: bytes) -> None:
+    assert may_affect_linker(text)
+
+
+@pytest.mark.parametrize(
+    "text", [b"int intersection; // sections", b"#define A \\\n  1\n", b"// # heading", b"-DX=1", b""]
+)
+def test_what_does_not(text: bytes) -> None:
+    assert not may_affect_linker(text)

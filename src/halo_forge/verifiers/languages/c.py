@@ -2,8 +2,8 @@
 
 The answer's macros are undefined before the tests, which use the library's ``assert``.
 
-With precompiled headers, gcc produces exactly the same bytes as without them. They are not used where that is
-uncertain, and if such a compile fails, a normal one follows (see `CompiledVerifier`).
+A fast compile with the GNU compiler and linker produces exactly the same bytes as a normal one. It is not tried where
+that is uncertain, and if it fails, a normal compile follows (see `CompiledVerifier`).
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import PurePosixPath
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
@@ -22,7 +23,7 @@ from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, Sou
 from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.joining.declarations import identifiers
 from halo_forge.verifiers.languages.c_flags import with_flags
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
 NO_TESTS = "int main(void) {}"
@@ -198,18 +199,37 @@ MALLOC_ENV = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1", "MALLOC_TOP_PAD_": str
 # Flags with which a fast compile is known to give the same result. Missing on purpose: standards before C99, where //
 # starts no comment; -g, which records all other flags; -lmcheck, which records the program's original file name.
 KNOWN_FLAGS = (
-    r"-w|-W(?![apl],)[\w=+-]*|-O\w*|-pedantic(-errors)?|-pthread|-D\w+(=.*)?|-U\w+|-l(?!mcheck)\w+"
+    r"-w|-W(?![apl],)[\w=+-]*|-O\w*|-pedantic(-errors)?|-pthread|-D\w+(=.*)?|-U\w+|-l(?!gcc|mcheck)\w+"
     r"|-m(arch|tune)=[\w-]+"
 )
+# The linker plugin is only needed for link-time optimisation, and loading it takes time.
+FAST_LINK = ("-fno-use-linker-plugin", "-B{warm}/")
+
+
+def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
+    """Prepare a directory that makes linking faster. The compiler searches it first for libraries and the linker.
+
+    It has copies of the linker scripts for libc and libm without their ``AS_NEEDED`` libraries. Those are slow, because
+    the linker copies its whole symbol table for each, to be able to drop it again. Hardly any program needs one; if one
+    does, the fast compile fails with a missing symbol. The directory also has the linker itself in place of
+    ``collect2``, gcc's wrapper around it, which matters only for old systems and link-time optimisation.
+
+    Args:
+        source: a program, which must be identical after a fast and a normal compile.
+        omitted: libraries that are left out completely.
+    """
+    script = shell_script(__package__, "prepare_linking.sh")
+    return PrecompileSpec(source, compile=("/bin/sh", "-c", script, compiler, "{source}", *omitted), product="linking/")
 
 
 def with_compiler(gcc: CompiledLanguage, compiler: Tool, *arguments: str) -> CompiledLanguage:
-    """The toolchain `gcc` with another compiler, which gets `arguments` after the flags and precompiles no headers."""
+    """The toolchain `gcc` with another compiler, which gets `arguments` after the flags and none of gcc's speed-ups."""
     command = (f"{{{compiler.name}}}", ONLINE_JUDGE, "{flags}", *arguments)
-    return replace(gcc, tools=(compiler,), compile=command, headers=None)
+    return replace(gcc, tools=(compiler,), compile=command, headers=None, warm=None)
 
 
 ONLINE_JUDGE = "-DONLINE_JUDGE"  # as on contest judges; without it, many archived programs read their input from a file
+_SELF_TEST = '#include <stdio.h>\nint main(void) { puts("ready"); return 0; }\n'
 
 GCC = CompiledLanguage(
     language=Language.C,
@@ -223,10 +243,12 @@ GCC = CompiledLanguage(
         flags=rf"{KNOWN_FLAGS}|-std=(c|gnu)(99|11|17|18|2x|23)",
         expand=("{gcc}", "{flags}", "-E", "-dD", "-P", "-x", "c", TWICE),
         precompile=("{gcc}", "{flags}", "-x", "c-header", PREFIX_HEADER),
+        fast_args=FAST_LINK,
         eager=0,
         min_uses=30,
     ),
-    self_test='#include <stdio.h>\nint main(void) { puts("ready"); return 0; }\n',
+    warm=fast_linking("{gcc}", _SELF_TEST, "libgcc_s"),
+    self_test=_SELF_TEST,
     tests=JoinedTests(partial(join, headers=C_HEADERS, source_name="main.c"), FAILED_ASSERTION, empty=NO_TESTS),
 )
 CLANG = with_compiler(GCC, Tool("clang", "apt install clang"), "-o", "program", "{source}", "{libraries}", "-lm")

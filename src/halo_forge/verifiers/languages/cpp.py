@@ -22,7 +22,9 @@ GCC = CompiledLanguage(
         flags=rf"{c.KNOWN_FLAGS}|-std=(c|gnu)\+\+\w\w",
         expand=("{g++}", "{flags}", "-pthread", "-E", "-dD", "-P", "-x", "c++", TWICE),
         precompile=("{g++}", "{flags}", "-pthread", "-x", "c++-header", PREFIX_HEADER),
+        fast_args=c.FAST_LINK,
     ),
+    warm=c.fast_linking("{g++}", "int main() { try { throw 1; } catch (int) { return 0; } }\n"),
     self_test='#include <iostream>\nint main() { std::cout << "ready\\n"; }\n',
     tests=JoinedTests(
         partial(c.join, headers=c.CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION, empty=c.NO_TESTS
