@@ -8,13 +8,13 @@ import resource
 import shutil
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from halo_forge.errors import StoreError, UserError
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, model_directory
+from halo_forge.models.registry import ModelSource
 from halo_forge.store.files import scratch_folder
 from halo_forge.training import done_marker, resources
 from halo_forge.training.enums import KeepMerged
@@ -56,8 +56,8 @@ def test_a_student_that_calls_tools_needs_room_for_its_gguf_file(
     problems = execute._choose_problems(spec, ignore)
     spec = RaftSpec(**spec.model_dump(exclude_unset=True), agent=True, agent_format=agent_format)
     plan = execute._plan(spec, Path(), problems)
-    setup = SimpleNamespace(spec=spec, plan=plan, paths=RunPaths(tmp_path), exporter=None)
-    assert preview.Setup.checked_disk(setup).total(KeepMerged.ALL) == models * GB  # type: ignore[arg-type]
+    setup = preview.Setup(spec, plan, ModelSource("m", engine=""), RunPaths(tmp_path), problems.parts, {}, None)
+    assert setup.checked_disk().total(KeepMerged.ALL) == models * GB
 
 
 def test_only_the_scratch_folders_of_killed_processes_are_deleted(tmp_path: Path) -> None:
