@@ -59,6 +59,10 @@ class Checkpoints:
             "processes": self._job.processes,
         }
 
+    @cached_property
+    def _example_count(self) -> int:
+        return sum(1 for _ in read_lines(self._job.examples))
+
     def latest(self) -> Checkpoint | None:
         """The intact checkpoint with the most steps; ``None`` if there is none."""
         candidates = []
@@ -77,7 +81,7 @@ class Checkpoints:
         """A job's identity with the actual number of steps in place of `TrainSettings.steps`, which is a minimum."""
         if job["base"] == os.path.abspath(self._job.base):  # earlier releases recorded only the path
             job = job | {"base": self._identity["base"]}
-        steps = TrainSettings.from_json(job["settings"]).total_steps(sum(1 for _ in read_lines(self._job.examples)))
+        steps = TrainSettings.from_json(job["settings"]).total_steps(self._example_count)
         return job | {"settings": job["settings"] | {"steps": steps}}
 
     def commit(self, checkpoint: Checkpoint) -> None:
