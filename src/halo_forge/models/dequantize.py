@@ -44,16 +44,18 @@ _END_TOKEN_TEXTS = frozenset(
 
 def unpacked_path(gguf: Path) -> Path:
     """The directory that `dequantize_gguf` returns. It may not exist yet."""
-    return cache_path("unpacked", [file_sha256(gguf), _CACHE_VERSION])
+    return cache_path(*_cache_entry(gguf))
 
 
 def dequantize_gguf(gguf: Path) -> Path:
     """The directory in the user's cache with a GGUF file's model in float32. It is created if necessary."""
     header = read_header(gguf)  # rejects other files before anything is loaded
     require_training_packages(_PACKAGES, f"{gguf} has to be unpacked, which needs")
-    return cached_directory(
-        "unpacked", [file_sha256(gguf), _CACHE_VERSION], lambda work: _unpack(gguf, header, work), ModelError
-    )
+    return cached_directory(*_cache_entry(gguf), lambda work: _unpack(gguf, header, work), ModelError)
+
+
+def _cache_entry(gguf: Path) -> tuple[str, list[str | int]]:
+    return "unpacked", [file_sha256(gguf), _CACHE_VERSION]
 
 
 @gc_paused()  # the reader of GGUF files also creates several objects for each token
