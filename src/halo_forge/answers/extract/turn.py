@@ -70,8 +70,10 @@ def strip_reasoning(text: str) -> str | None:
             fence = _open_fence_after(text, match, fence)
         elif ended_marks:  # without a start mark
             had_start_mark = bool(kept)
+            if had_start_mark or ignores_lone_end:
+                continue
             is_text = _is_quoted(text, match) or (bool(fence) and _is_in_comment(text, match))
-            if not (had_start_mark or ignores_lone_end or is_text):  # the template opened the thinking
+            if not is_text:  # the template opened the thinking
                 start = match.end()
                 fence = _fence_at(text, start)
                 has_closed_block = False
