@@ -123,8 +123,8 @@ def next_steps(
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
-    would_differ = sampling is not None and sampling["temperature"] != 0 and result.common_failure is None
-    if rerun and is_cheap and would_differ and max_k > result.run["samples"]:
+    would_differ = sampling is not None and sampling["temperature"] != 0
+    if rerun and is_cheap and would_differ and result.common_failure is None and max_k > result.run["samples"]:
         yield f"add samples for pass@{max_k}; existing samples are reused", rerun({"--samples": str(max_k)})
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
