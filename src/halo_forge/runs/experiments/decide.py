@@ -354,8 +354,8 @@ def _max_samples(
     limit = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
     ids = [problem.id for problem in problems]
     for side in sides:
-        if isinstance(side, StoredResult) and side.samples_each(ids) < limit:
-            limit = side.samples_each(ids)
+        if isinstance(side, StoredResult) and (stored := side.samples_each(ids)) < limit:
+            limit = stored
             listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
     if settings.sampling == "model" and "temperature" not in settings.chosen_sampling():
         return limit  # the temperatures are not known before the models are opened
