@@ -195,7 +195,7 @@ class SamplingOptions(Options):
     ] = None
     greedy: Annotated[bool, Option("--greedy", help="One sample for each problem, at temperature 0.")] = False
     max_tokens: Annotated[
-        int | None, Option(metavar="N", help="Generate at most N tokens per sample.", show_default="512")
+        int | None, Option(metavar="N", help="At most N tokens per sample.", show_default="4,096, and 32,768 to think")
     ] = None
     temperature: Annotated[float | None, Option(metavar="T", help="0 is greedy.", show_default="0.7")] = None
     top_p: Annotated[float | None, Option(metavar="P", help="Nucleus sampling.", show_default="0.95")] = None
@@ -231,7 +231,7 @@ class SamplingOptions(Options):
     think_budget: Annotated[
         int | None,
         Option(
-            metavar="N", help="Extra tokens for thinking. Without this option, thinking counts toward --max-tokens."
+            metavar="N", help="Tokens for thinking, on top of --max-tokens. Most engines then make the model answer."
         ),
     ] = None
     tries: Annotated[
@@ -282,7 +282,7 @@ class AgentOptions(Options):
         bool | None,
         Option(
             "--agent/--no-agent",
-            help="Let the model work on each problem in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
+            help="Let the model work on each problem in a shell. Then --samples is 1, and --max-tokens limits a reply.",
             show_default="for SWE-bench and tasks from commits",
         ),
     ] = None

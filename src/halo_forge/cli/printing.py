@@ -24,6 +24,7 @@ from halo_forge.results.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
+from halo_forge.results.token_limits import TokenLimits
 from halo_forge.store.lines import encode_document
 
 _UNLIMITED_WIDTH = 10_000  # columns
@@ -107,8 +108,8 @@ def _greedy_command(earlier: Result, later: Result) -> str:
     words += ["--prompts", str(later.setting("prompts") or later.setting("problems", "name")), *judging_options(later)]
     if (held_out := Path(later.path).with_name("test.ids")).is_file():
         words += ["--only", str(held_out)]
-    if (max_tokens := later.setting("sampling", "max_tokens")) is not None:
-        words += ["--max-tokens", str(max_tokens)]
+    if (limits := TokenLimits.of(later.run)) is not None and limits.think_room is None:
+        words += ["--max-tokens", str(limits.max_tokens)]
     return f"{program()} {shlex.join(words)}"
 
 

@@ -16,6 +16,7 @@ from typing import TypeVar
 
 from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
+from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
 from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
@@ -104,6 +105,8 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
     elif is_significant:
         low, high = margin.with_sign(1 if pair.direction is Direction.BETTER else -1, low, high)
     candidate = Candidate(pair.a, rule.outcome(low, high), overall, low, high)
+    if _cut_answers_decide(candidate, pair, rule, [_uncorrected_pair(*sides, ids, k) for sides in extremes(a, b)]):
+        return Candidate(pair.a, GateOutcome.UNDECIDED, why_not="cut answers could reverse it", depends_on_cut=True)
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
 
@@ -121,6 +124,13 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
     error = 1.0 if pair.rerun_se is None else pair.rerun_se  # if it is unknown, new samples may give any difference
     may_decide = margin.samples_may_settle(gaps, samples, error, rule.is_settled, alpha)
     return replace(candidate, samples_may_decide=may_decide)
+
+
+def _cut_answers_decide(candidate: Candidate, pair: Pair, rule: Rule, at_extremes: Sequence[Pair]) -> bool:
+    """Whether cut answers keep a gate undecided, or could move the difference to the other side of its margin."""
+    if candidate.outcome is GateOutcome.UNDECIDED:
+        return pair.depends_on_cut
+    return any(rule.outcome(one.difference or 0, one.difference or 0) is not candidate.outcome for one in at_extremes)
 
 
 def paired(a: Result, b: Result, k: int) -> Pair:
@@ -234,8 +244,22 @@ def _tested_pairs(results: Sequence[Result], baseline: str, ids: Sequence[str], 
     not_significant = sum(p_holm > ALPHA for p_holm in corrected)
     for index, p_holm in zip(p_values, corrected, strict=True):
         grouped_gaps = _grouped_gaps(*matchups[index], ids, k)
-        pairs[index] = _with_significance(pairs[index], grouped_gaps, p_holm, not_significant)
+        tested = _with_significance(pairs[index], grouped_gaps, p_holm, not_significant)
+        at_extremes = [_uncorrected_pair(*sides, ids, k) for sides in extremes(*matchups[index])]
+        is_open = any(_sign(extreme) != _sign(pairs[index]) for extreme in at_extremes)
+        pairs[index] = _without_verdict(tested, at_extremes) if is_open else tested
     return tuple(pairs)
+
+
+def _sign(pair: Pair) -> int:
+    """1 if a is better by an uncorrected test, -1 if it is worse, and else 0."""
+    return 0 if (pair.p_value or 0) > ALPHA else ((pair.low or 0) > 0) - ((pair.high or 0) < 0)
+
+
+def _without_verdict(pair: Pair, at_extremes: Sequence[Pair]) -> Pair:
+    """A pair whose verdict depends on its cut answers, with an interval that holds however they would have ended."""
+    bounds = [0.0, *(bound or 0.0 for one in (pair, *at_extremes) for bound in (one.low, one.high))]
+    return replace(pair, distinguishable=False, depends_on_cut=True, low=min(bounds), high=max(bounds))
 
 
 def _problems(result: Result, ids: Sequence[str]) -> list[ProblemCount]:

@@ -1,7 +1,9 @@
 """Checks whether results may be compared: reasons against it, and notes for the reader if they may.
 
-Settings that affect verdicts, and ``--max-tokens``, have to be the same. Settings that belong to the model, such as
-temperature and prompt, may differ. A note reports such differences, and the settings that only some files state.
+Settings that affect verdicts have to be the same. Settings that belong to the model, such as temperature and prompt,
+may differ. A note reports such differences, and the settings that only some files state.
+
+Token limits may differ, because `cut_answers` allows for them. It can't do that for agents.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import describe_judges, prompt_revision_of
 from halo_forge.results.schema import Result
+from halo_forge.results.token_limits import TokenLimits
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS
@@ -35,7 +38,7 @@ _MUST_MATCH: dict[tuple[str, ...], str] = {
 _ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
 _LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
 # These ``sampling`` keys have their own check, are expected to differ, or only say where other values came from.
-_NOT_NOTED = ("prompt_revision", "stop_after_code", "seed", "from_model", "left_to_server")
+_NOT_NOTED = ("prompt_revision", "stop_after_code", "seed", "from_model", "left_to_server", "think_room")
 _MAX_LISTED_NAMES = 3
 _MAX_VALUE_CHARS = 60
 _UNKNOWN = object()
@@ -45,7 +48,7 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     finished = [result for result in results if result.unfinished is None]  # unfinished results are not tested anyway
     settings = _must_match(results)
-    if any_token_limit:
+    if any_token_limit or not any(result.setting(*_AGENT) for result in results):
         settings.pop(_MAX_TOKENS, None)
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
@@ -57,9 +60,9 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     ]
 
 
-def token_limits(results: Sequence[Result]) -> list[str]:
-    """A note if the results have different token limits, for tables in which that is allowed."""
-    return list(_differing_settings(results, {_MAX_TOKENS: "the token limits differ (max tokens)"}))
+def _token_limit_note(results: Sequence[Result]) -> Iterator[str]:
+    limits = {result.path: str(limits) for result in results if (limits := TokenLimits.of(result.run))}
+    yield from _if_different("the token limits differ (max tokens)", limits)
 
 
 def remarks(results: Sequence[Result]) -> list[str]:
@@ -68,6 +71,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
+        *_token_limit_note(results),
         *_same_weights_notes(results),
         *_protocol_warning(_written_by_us(results)),
         *_prompt_revision_warning(prompted),

@@ -10,7 +10,7 @@ from itertools import product
 from halo_forge._util.files import stem
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
-from halo_forge.comparison.checks import common_problems, obstacles, remarks, token_limits
+from halo_forge.comparison.checks import common_problems, obstacles, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.gathering import gather
 from halo_forge.comparison.grid import as_grid
@@ -91,7 +91,7 @@ def leaderboard(
 ) -> Leaderboard:
     """Build a `Leaderboard` from `cells`, which maps (model, benchmark) to a result. Cells may be missing.
 
-    Each benchmark gets the checks of `compare`, except that token limits may differ, because thinking models need more.
+    Each benchmark gets the checks of `compare`, except that the token limits of agents may differ too.
     """
     results, ks = _results_and_ks([first_try(result) for result in cells.values()], tries, ks, metrics)
     models = list(dict.fromkeys(model for model, _ in cells))
@@ -133,7 +133,7 @@ def _merged_remarks(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
     hashes_of: dict[str, set[str]] = {}  # model -> the hashes of its file
     for benchmark, results in columns.items():
         by_model = [result.model_copy(update={"path": result.name}) for result in results]
-        for line in (*token_limits(by_model), *remarks(by_model)):
+        for line in remarks(by_model):
             columns_of.setdefault(line, []).append(benchmark)
         for result in results:
             if "sampling" in result.run and (digest := result.setting("model", "sha256")) is not None:

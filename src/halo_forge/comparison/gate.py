@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from numbers import Real
 
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.errors import UserError, quote
 
 
@@ -86,6 +87,7 @@ class Rule:
         return self.outcome(low, high) is not GateOutcome.UNDECIDED
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Candidate:
     """The gate's result for one model. If `why_not` is set, the model could not be tested and is undecided.
@@ -96,6 +98,7 @@ class Candidate:
         samples_needed: if undecided, how many samples per problem in total would probably decide; ``None`` if no number
             would, or if there are too few samples to estimate it.
         samples_may_decide: whether more samples have any real chance to decide, by moving the difference.
+        depends_on_cut: whether it is undecided because of answers that a token limit has cut.
     """
 
     name: str
@@ -107,6 +110,7 @@ class Candidate:
     samples_needed: int | None = None
     why_not: str | None = None
     samples_may_decide: bool = True
+    depends_on_cut: bool = False
 
 
 @dataclass(frozen=True, slots=True)

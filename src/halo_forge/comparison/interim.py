@@ -14,12 +14,13 @@ from __future__ import annotations
 import itertools
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from statistics import NormalDist, fmean
 
 import numpy as np
 
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.comparison import margin, statistics
 from halo_forge.comparison.gate import Requirement, Rule
 from halo_forge.comparison.statistics import Counts, by_group, group_means
@@ -53,12 +54,14 @@ class Look:
     alpha: float
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Evidence:
     """The result of one interim analysis: candidate minus baseline at pass@1, with a corrected interval.
 
     Attributes:
         is_hopeless: whether more samples of these problems would probably not settle the question.
+        depends_on_cut: whether only cut answers keep it from being settled; see `with_cut_answers`.
     """
 
     look: Look
@@ -66,6 +69,7 @@ class Evidence:
     low: float
     high: float
     is_hopeless: bool
+    depends_on_cut: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +148,21 @@ def examine(
         group_gaps = group_means(gaps.tolist(), groups)
         is_hopeless = _final_settle_chance(group_gaps, removed_variance, last, question) < _FUTILITY_CHANCE
     return Evidence(look, test.value, low, high, is_hopeless)
+
+
+def with_cut_answers(evidence: Evidence, at_extremes: Sequence[Evidence], question: Question) -> Evidence:
+    """The `evidence`, with a wider interval if it settles the question only by counting cut answers as failures.
+
+    `at_extremes` has the evidence if those of either model had passed. Sampling stops if that reverses the difference,
+    because new samples would be cut as often.
+    """
+    cases = [evidence, *at_extremes]
+    low, high = min(case.low for case in cases), max(case.high for case in cases)
+    if question.is_settled(low, high) or not question.is_settled(evidence.low, evidence.high):
+        return evidence
+    differences = [case.difference for case in cases]
+    is_hopeless = not question.is_settled(min(differences), max(differences))
+    return replace(evidence, low=low, high=high, is_hopeless=is_hopeless, depends_on_cut=True)
 
 
 def can_settle(question: Question, problems: int, max_samples: int) -> bool:

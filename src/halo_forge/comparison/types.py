@@ -92,6 +92,8 @@ class Pair:
         better, worse, equal: number of problems of which a larger, smaller or equal share of a's samples passed.
         gained, lost: problems that only a solved, and that only b solved; the largest changes first.
         groups: the number of independent observations; fewer than `problems` if some of them form groups.
+        depends_on_cut: whether the verdict would be another one if the cut answers of a or of b had passed. The results
+            are then not distinguishable, and the interval covers those cases.
     """
 
     a: str
@@ -117,6 +119,7 @@ class Pair:
     differing: int | None = None
     fewest_differing: int | None = None
     groups: int | None = None
+    depends_on_cut: bool = False
 
     @property
     def direction(self) -> Direction | None:

@@ -29,6 +29,8 @@ from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleFor
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 GGUF_ENGINES = ("llamacpp", "llama-server")  # the llama.cpp bundled with halo-forge, and the user's build
+ANSWER_TOKENS = 4096  # the default limit of an answer, without its thinking
+SHORT_LIMIT = 512  # the limit of fill-in-the-middle, and the default of all runs up to version 1.2
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
 REASONING_EFFORTS = get_args(ReasoningEffort)
 OFF_VALUES: dict[str, float] = {
@@ -78,7 +80,7 @@ class SamplingSettings:
 
     temperature: float = 0.7  # 0 is greedy
     top_p: float = 0.95  # nucleus sampling
-    max_tokens: int = 512  # limit on generated tokens per sample
+    max_tokens: int = SHORT_LIMIT  # limit on generated tokens per sample; `RunSettings` has the default of a run
     seed: int = 0  # the run's seed; `sample_seed` derives each sample's seed from it
     system_prompt: str | None = None  # `None` leaves it to the model's chat template
     prompt_style: PromptStyle = PromptStyle.AUTO
@@ -106,6 +108,8 @@ class SamplingSettings:
     prompt_revision: int = PROMPT_REVISION  # see docs/reference/prompts.md
     stop_after_code: bool | None = None  # whether a chat answer ends after its first complete program
     fim_template: str | None = None  # for fill-in-the-middle: a name in `fim.TEMPLATES`, or a template's text
+    # further tokens for an answer that thinks, if the user set no limit. Unlike a budget, it never closes the thinking
+    think_room: int | None = None
 
     def __post_init__(self) -> None:
         for name, neutral in OFF_VALUES.items():  # normalise, so that top_k=0 and top_k=None give the same identity
@@ -139,7 +143,22 @@ class SamplingSettings:
     @property
     def max_total_tokens(self) -> int:
         """Limit on generated tokens per sample, thinking and answer together."""
-        return self.max_tokens if self.think_budget is None else self.max_tokens + self.think_budget
+        return self.token_limit(thinks=self.thinking is not False and self.prompt_style is not PromptStyle.COMPLETION)
+
+    def token_limit(self, *, thinks: bool) -> int:
+        """The limit on all tokens of an answer that starts with thinking, or of one that does not."""
+        room = (self.think_room or 0) if thinks else 0
+        return self.max_tokens + (self.think_budget or room)
+
+    @property
+    def ends_loops(self) -> bool:
+        """Whether an answer ends once it is in a certain loop. Within a short limit, that would save little."""
+        return self.max_total_tokens > SHORT_LIMIT and self.protocol is None and self.fim_template is None
+
+    @property
+    def is_greedy(self) -> bool:
+        """Whether the most probable token is always taken."""
+        return self.top_k == 1 or (self.temperature == 0 and "temperature" not in (self.left_to_server or ()))
 
     def in_use(self, names: Iterable[str]) -> JSONObject:
         """The values of those settings in `names` that are not ``None``, by name."""
@@ -148,7 +167,11 @@ class SamplingSettings:
     def of(self, prompt: Prompt | Problem) -> SamplingSettings:
         """The settings for a prompt or a problem, whose own settings override the run's."""
         overrides = without_none(**asdict(prompt.sampling))
-        return replace(self, **overrides) if overrides else self
+        if not overrides:
+            return self
+        left_to_server = tuple(name for name in self.left_to_server or () if name not in overrides) or None
+        think_room = None if "max_tokens" in overrides else self.think_room
+        return replace(self, **overrides, left_to_server=left_to_server, think_room=think_room)
 
     def identity(self, **solver_settings: JSONObject) -> JSONObject:
         """The settings as part of a run's identity. Settings added in later versions are left out if unused.
@@ -172,6 +195,7 @@ class GenerationRequest:
     problem: Problem
     first_index: int
     count: int
+    cut: Sample | None = None  # the one sample as a lower token limit left it; see `ContinuesAnswers`
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,6 +224,7 @@ class Capabilities:
         polls: whether the engine accepts the placeholder request `messages.NOTHING_YET`, and polls again later.
         tells_context_later: whether `context` is known only after the first reply.
         is_hosted: whether the model runs at a hosted service, which probably charges for tokens.
+        closes_thinking: whether the engine makes the model answer once it has used up its ``think_budget``.
     """
 
     lanes: int = 4
@@ -208,6 +233,7 @@ class Capabilities:
     polls: bool = False
     tells_context_later: bool = False
     is_hosted: bool = False
+    closes_thinking: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,6 +270,14 @@ class ServesWeights(Protocol):
 
     def fingerprint(self) -> JSONObject:
         """Facts that identify the weights; see `halo_forge.models.remote.fingerprint`."""
+
+
+@runtime_checkable
+class ContinuesAnswers(Protocol):
+    """An engine that takes `Prompt.written`. Any other engine draws a cut sample again."""
+
+    def can_continue(self, prompt: Prompt) -> bool:
+        """Whether answers to prompts like this one can be continued. A server is tested with a few tokens."""
 
 
 class Engine(Protocol):

@@ -20,6 +20,7 @@ from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, Sam
 from halo_forge.types.usage import NO_TOKENS, HasUsage
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
+_SEED_STRIDE = 1_000_003  # more than a problem has samples
 Role = Literal["system", "user", "assistant", "tool"]
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -139,6 +140,7 @@ class Prompt:
         function_end: cuts a completion after its function.
         own_part: if many prompts share a long prefix, such as a source file or solved examples, the text that follows
             that prefix in this prompt; otherwise empty.
+        written: the start of the one requested sample, which was cut. The reply has the whole answer.
     """
 
     id: str
@@ -155,6 +157,12 @@ class Prompt:
     program_end: ProgramEnd | None = field(default=None, compare=False)
     function_end: FunctionEnd | None = field(default=None, compare=False, kw_only=True)
     own_part: str = ""
+    written: Reply | None = field(default=None, kw_only=True)
+
+    @property
+    def written_tokens(self) -> int:
+        """How much of the token limit `written` has used."""
+        return 0 if self.written is None else self.written.n_tokens or 0
 
     @property
     def answer_start(self) -> str:
@@ -170,6 +178,10 @@ class Prompt:
     def seed_of(self, index: int) -> int:
         """The seed of a sample. Seeds are consecutive, because llama.cpp and vLLM give choice i the seed plus i."""
         return (self.seed + index) % SEED_SPACE
+
+    def sent_seed(self, index: int) -> int:
+        """The seed for another program's sampler. The rest of a cut answer must not reuse the numbers of its start."""
+        return self.seed_of(index + _SEED_STRIDE * self.written_tokens)
 
     def stop(self, style: PromptStyle) -> tuple[str, ...]:
         """The strings at which an answer is cut."""

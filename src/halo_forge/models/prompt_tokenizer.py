@@ -28,6 +28,7 @@ from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
 
 _DECODE_CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
 _ANCHORS = ("\n", "\ue000", "0")  # rarely merged with following text; U+E000 is a private-use character
+_PRIVATE_CHARACTERS = range(0xF0000, 0xFFFFE)
 _MAX_TAG_TOKENS = 32  # enough for any tag that opens the thinking, even if each character is a token
 
 
@@ -49,6 +50,7 @@ class PromptTokenizer:
         self._tokenizer = tokenizer
         self.settings = settings
         self.model_name = model_name
+        self._pieces: dict[int, str] = {}
         # Mistral's own tokenizer writes prompts without a template. Nothing in its file tells a base model from others.
         self._is_mistral = type(tokenizer).__name__ == "MistralCommonBackend"
         self.has_template = not self._is_mistral  # whether `render_messages` can be used
@@ -205,6 +207,13 @@ class PromptTokenizer:
     def token_text(self, token: int) -> str:
         """The text of one token, also of a special one."""
         return self.text_of([token])
+
+    def piece(self, token: int) -> str:
+        """The text that a token adds to an answer. Parts of characters get stand-ins, which keep them distinct."""
+        if token not in self._pieces:
+            stand_in = chr(_PRIVATE_CHARACTERS[token % len(_PRIVATE_CHARACTERS)])
+            self._pieces[token] = self.decode(self.encode_answer("x"), [token]).replace("\ufffd", stand_in)
+        return self._pieces[token]
 
     def text_of(self, ids: Sequence[int]) -> str:
         """The text of some tokens, special ones included."""

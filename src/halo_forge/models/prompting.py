@@ -15,7 +15,7 @@ from halo_forge.errors import ModelError, TemplateRefused
 from halo_forge.models import fim
 from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.models.messages import Reply, Request
-from halo_forge.types import JSONObject, PromptStyle, thinking
+from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, thinking
 
 FENCE_TOKENS = 8  # enough for a code fence (```) and its line break, even if each character is a token
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
@@ -116,7 +116,16 @@ def max_sequence_length(prompt: int, settings: SamplingSettings, longest_answer:
         longest_answer: tokens of the longest answer, if problems override `settings`; ``None`` uses `settings`.
     """
     needed = prompt + _TEMPLATE_TOKENS + (settings.max_total_tokens if longest_answer is None else longest_answer)
-    return max(needed, _CONVERSATION_CONTEXT) if settings.reuses_prompts else needed
+    if not settings.reuses_prompts:
+        return needed
+    room = settings.max_total_tokens - settings.token_limit(thinks=False)  # thinking takes what a conversation leaves
+    return max(needed - room, _CONVERSATION_CONTEXT)
+
+
+def with_full_context(reply: Reply, limit: int) -> Reply:
+    """A local engine's reply, marked if it was cut before its token `limit`, which only the context does."""
+    is_early = reply.finish_reason is FinishReason.LENGTH and (reply.n_tokens or 0) < limit
+    return replace(reply, anomalies=(Anomaly.CONTEXT_FULL,)) if is_early else reply
 
 
 def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:

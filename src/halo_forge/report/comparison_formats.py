@@ -136,6 +136,7 @@ def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
         "verdict": verdict(pair),
         "sentence": sentence(pair, tested_pairs),
         "why_not": pair.why_not,
+        "depends_on_cut": pair.depends_on_cut,
         "smallest_gap": pair.smallest_gap,
         "problems_needed": pair.problems_needed,
         "better": pair.better,

@@ -29,6 +29,7 @@ from halo_forge.report.comparison_text import (
     rerun_sentence,
 )
 from halo_forge.report.comparison_text import Table as CellTable
+from halo_forge.report.cut_text import with_whole_commands
 from halo_forge.report.gate_text import WORST_FIRST, gate_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.report.numbers import format_points
@@ -48,7 +49,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     pair = _pair_to_detail(comparison)
     shows_details = is_verbose() or len(comparison.rows) <= 2
     return paragraphs(
-        gate_texts(comparison) or [Text(comparison.headline, "bold")],
+        gate_texts(comparison) or [with_whole_commands(comparison.headline, "bold")],
         fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
@@ -66,7 +67,7 @@ def render_leaderboard(board: Leaderboard, console: Console) -> RenderableType:
     main_table, *other_tables = score_tables(board)
     forced = [Text.assemble(("FORCED, not comparable: ", "bold red"), line) for line in board.forced]
     return paragraphs(
-        gate_texts(board) or [Text(board.headline, "bold")],
+        gate_texts(board) or [with_whole_commands(board.headline, "bold")],
         [*fitted_tables(main_table, console), *(Text(line, "dim") for line in legend(board))],
         *(fitted_tables(table, console) for table in other_tables),
         compared_lines(board),
@@ -92,10 +93,11 @@ def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list
     return [*fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
 
 
-def gate_texts(comparison: Comparison | Leaderboard) -> list[Text]:
+def gate_texts(comparison: Comparison | Leaderboard) -> list[RenderableType]:
     """One coloured line per model with its outcome of ``--require``."""
     return [
-        Text.assemble((f"{outcome.upper()}: ", _GATE_STYLES[outcome]), line) for outcome, line in gate_lines(comparison)
+        with_whole_commands(line, label=Text(f"{outcome.upper()}: ", _GATE_STYLES[outcome]))
+        for outcome, line in gate_lines(comparison)
     ]
 
 

@@ -13,6 +13,7 @@ from typing import TypeVar
 from halo_forge.comparison.types import ALPHA, Comparison, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
+from halo_forge.report.cut_text import cut_clause, how_to_finish, measure_within_limit
 from halo_forge.report.numbers import (
     format_bound,
     format_bounds,
@@ -59,14 +60,17 @@ def headline(comparison: Comparison) -> str:
     if len(ranked) < 2:
         return "No verdict: fewer than two of these results have counts for problems that they share."
     best, *others = ranked
+    if why_open := open_verdict(comparison):
+        return f"No verdict: {why_open}"
     if len(others) == 1:
         return _pair_headline(comparison, best, others[0])
     if _score(best, comparison.k) == _score(others[-1], comparison.k):
-        return f"The data cannot tell which is best: they all scored the same at {comparison.measure()}."
+        return f"The data cannot tell which is best: they all scored the same at {measure_within_limit(comparison)}."
     pairs = {row.result.name: _pair_of(comparison, best, row) for row in others}
     worse = [name for name, pair in pairs.items() if pair.distinguishable]
     tied = [name for name, pair in pairs.items() if not pair.distinguishable]
-    text = f"Best at {comparison.measure()}: {best.result.name} ({format_percent(best.pass_at_k[comparison.k])})."
+    score = format_percent(best.pass_at_k[comparison.k])
+    text = f"Best at {measure_within_limit(comparison)}: {best.result.name} ({score})."
     if not tied:
         return f"{text} Distinguishable from all the others."
     why = _why_undecided(pairs[tied[0]])  # the closest to the best
@@ -110,6 +114,8 @@ def conclusions(comparison: Comparison) -> Iterator[str]:
             conclusion = f"no verdict: {pair.why_not}."
         elif pair.distinguishable:
             conclusion = f"{pair.direction}."
+        elif pair.depends_on_cut:
+            conclusion = "it depends on the answers that were cut."
         elif not _too_few_problems(pair):
             conclusion = "not distinguishable."
         else:
@@ -149,6 +155,14 @@ def per_problem_lines(pair: Pair) -> Iterator[str]:
             yield f"solved by {who}, never by {other}: {len(changes)} ({', '.join(listed)})"
 
 
+def open_verdict(comparison: Comparison) -> str | None:
+    """Why there is no best result and what to do, if that depends on cut answers."""
+    best, *others = best_first(comparison) or comparison.rows
+    rivals = [row.result for row in others if _pair_of(comparison, best, row).depends_on_cut]
+    results = [best.result, *rivals]
+    return f"{cut_clause(results)}, which could reverse the comparison. {how_to_finish(results)}" if rivals else None
+
+
 def _single_headline(comparison: Comparison, row: Row) -> str:
     score = f"{row.result.name}: {format_percent(row.pass_at_k[comparison.k])} at {comparison.measure()}"
     problems = "" if row.total is None else f" on {pluralise(row.total, 'problem')}"
@@ -159,13 +173,13 @@ def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
     pair = _pair_of(comparison, best, other)
     gap = abs(0.0 if pair.difference is None else pair.difference)
     if pair.distinguishable:
-        by = f"{format_points(gap)} pts at {comparison.measure()}"
+        by = f"{format_points(gap)} pts at {measure_within_limit(comparison)}"
         return f"{best.result.name} is better than {other.result.name}: {by}."
     if gap == 0:
-        return f"The data cannot tell which is better: they scored the same at {comparison.measure()}."
+        return f"The data cannot tell which is better: they scored the same at {measure_within_limit(comparison)}."
     return (
         f"The data cannot tell which is better: {best.result.name} came out {format_points(gap)} pts above "
-        f"{other.result.name} at {comparison.measure()}, {_why_undecided(pair, 'but')}."
+        f"{other.result.name} at {measure_within_limit(comparison)}, {_why_undecided(pair, 'but')}."
     )
 
 
@@ -198,6 +212,8 @@ def _consequence(pair: Pair, difference: float) -> str:
     """What follows from a pair's test: which result is better, or why that can't be said."""
     if pair.distinguishable:
         return f"{pair.a if difference > 0 else pair.b} is better."
+    if pair.depends_on_cut:
+        return "The interval allows for the answers that were cut, and the p-value does not."
     if pair.look_alpha is not None:  # `benchmark decide` stopped one of the runs
         return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:

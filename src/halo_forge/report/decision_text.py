@@ -17,6 +17,7 @@ from halo_forge.comparison.interim import Conclusion
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines, remark_line
+from halo_forge.report.cut_text import cut_clause, how_to_finish, with_whole_commands, within_limit
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import rule_phrases
 from halo_forge.report.numbers import format_bounds, format_percent, format_points, format_significant, rounded_up
@@ -31,6 +32,11 @@ def headline(decision: Decision) -> str:
     last = decision.looks[-1]
     measure = decision.comparison.measure()
     difference = format_points(last.difference)
+    results = decision.baseline, decision.candidate
+    if last.depends_on_cut:
+        why = f"{cut_clause(results)}, which could explain {difference} pts at {measure}"
+        return f"{_claim(decision)}: {why}. {how_to_finish(results)}"
+    measure += within_limit(results)
     return f"{_claim(decision)}: {difference} pts at {measure}, {format_bounds(last.low, last.high)}."
 
 
@@ -65,7 +71,7 @@ def _sentences(decision: Decision) -> list[str]:
         f"after {problems * last.samples} of {limit} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",
     ]
-    if decision.outcome is GateOutcome.UNDECIDED:
+    if decision.outcome is GateOutcome.UNDECIDED and not decision.looks[-1].depends_on_cut:
         lines.append(_what_would_settle(decision, has_samples_left=last != final))
     return lines
 
@@ -103,7 +109,7 @@ def render(decision: Decision) -> RenderableType:
     table = plain_table(*_COLUMNS, right_aligned=range(len(_COLUMNS)))
     for row in _rows(decision):
         table.add_row(*row)
-    title = Text(headline(decision), f"bold {_colour(decision)}")
+    title = with_whole_commands(headline(decision), f"bold {_colour(decision)}")
     sentences = map(Text, _sentences(decision))
     return Group(title, "", table, "", *sentences, *_warnings(decision))
 

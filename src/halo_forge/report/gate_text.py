@@ -6,6 +6,7 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
+from halo_forge.report.cut_text import cut_clause, how_to_finish, measure_within_limit
 from halo_forge.report.numbers import format_bound, format_points, rounded_up
 
 WORST_FIRST = (GateOutcome.FAILED, GateOutcome.UNDECIDED, GateOutcome.PASSED)
@@ -36,10 +37,13 @@ def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: 
         GateOutcome.UNDECIDED: f"The data cannot tell whether {candidate.name} is {claim}",
     }[candidate.outcome]
     pair = comparison.against_baseline(candidate.name)
+    if candidate.depends_on_cut:
+        results = [row.result for row in comparison.rows if row.result.name in (baseline, candidate.name)]
+        return f"{start}: {cut_clause(results)}, which could reverse the outcome. {how_to_finish(results)}"
     if pair is None or candidate.difference is None or candidate.low is None or candidate.high is None:
         return f"{start}: {candidate.why_not}."
     text = (
-        f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}; "
+        f"{start}: {format_points(candidate.difference)} pts at {measure_within_limit(comparison)}; "
         f"the gate's interval is {_bound_text(candidate.low, rule)} to {_bound_text(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:

@@ -8,7 +8,7 @@ from functools import partial
 
 from halo_forge.comparison import Leaderboard, Row, Standing
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, pass_at_k_cell, rate_cell
+from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, open_verdict, pass_at_k_cell, rate_cell
 
 MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}  # `standing in MARKS` means the best, or tied with it
 
@@ -19,6 +19,9 @@ def headline(board: Leaderboard) -> str:
     size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
     if not standings:
         return _untested_headline(board, size)
+    for name in standings:
+        if why_open := open_verdict(board.benchmarks[name]):
+            return f"{size}. No verdict on {name}: {why_open}"
     leading = [model for model in board.models if all(ranks.get(model) in MARKS for ranks in standings.values())]
     where = "every benchmark" if len(standings) == len(board.benchmarks) else ", ".join(standings)
     if not leading:

@@ -222,6 +222,8 @@ def _title(sample: Sample, try_number: int | None) -> Text:
         details.append(f"{sample.n_tokens:,} tokens")
     if sample.finish_reason is FinishReason.LENGTH:
         details.append("cut at the token limit")
+    if sample.finish_reason is FinishReason.LOOP:
+        details.append("ended in a loop")
     if sample.finish_reason is FinishReason.CODE:
         details.append("stopped after its code")
     return Text(f"\n── {name}: {', '.join(details)}".removesuffix(": "), "bold")

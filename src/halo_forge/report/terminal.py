@@ -27,11 +27,11 @@ from halo_forge.results.caveats import MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE,
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
+from halo_forge.results.token_limits import higher_limit
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
 from halo_forge.types.episode import Ending
 from halo_forge.types.project import NO_CHANGE
-from halo_forge.types.thinking import advised_budget
 
 OUTCOME_MEANINGS = {
     Outcome.ACCEPTED: "passed",
@@ -102,17 +102,12 @@ def next_steps(
         return
     judged, sampling = result.samples.total, result.run.get("sampling")
     if rerun and sampling is not None:  # otherwise the samples came from a file
-        limit, budget = sampling["max_tokens"], sampling.get("think_budget")
         caveats = {caveat.kind: caveat for caveat in result.caveats}  # their advice says whether an option helps
-        if (thought := caveats.get("only_reasoning")) and thought.advice == MORE_THINKING_ADVICE:
-            new_budget = advised_budget(limit + (budget or 0))
-            output = _sibling_result(result, f"think-{new_budget}")
-            options = {"--think-budget": str(new_budget), "--output": output}
-            yield f"let it think longer: {thought.samples} of {judged} samples got to no answer", rerun(options)
-        cut = caveats.get("cut_off")
-        if cut and cut.advice.startswith(MORE_TOKENS_ADVICE) and (cut.samples or 0) > _CUT_THRESHOLD * judged:
-            options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result, f"tokens-{2 * limit}")}
-            yield "let it write more", rerun(options)
+        thought, cut = caveats.get("only_reasoning"), caveats.get("cut_off")
+        is_thinking_cut = thought is not None and thought.advice == MORE_THINKING_ADVICE
+        is_code_cut = cut is not None and cut.advice.startswith(MORE_TOKENS_ADVICE)
+        if is_thinking_cut or (is_code_cut and (result.samples.cut or 0) > _CUT_THRESHOLD * judged):
+            yield "finish the answers that were cut; the others are kept", rerun(higher_limit(result))
     if rerun and result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled_steps = 2 * result.setting("sampling", "agent", "max_steps")
@@ -129,10 +124,6 @@ def next_steps(
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
         yield "a real benchmark; your own --model is a .gguf file, a directory, a hub id or a server's URL", command
-
-
-def _sibling_result(result: Result, what: str) -> str:
-    return f"{result.path.removesuffix('.json')}-{what}.json"
 
 
 def _headline(result: Result) -> Text:
@@ -284,6 +275,8 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         speed = "" if tokens.per_second is None else f", {tokens.per_second:.0f} tokens/s"
         thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
         yield Text(f"{about}{tokens.completion:,} tokens generated{thought}{speed}")
+    if tokens.loops:
+        yield Text(f"{pluralise(tokens.loops, 'answer was', 'answers were')} ended in a loop")
     if tokens.estimated:
         closed_streams = pluralise(tokens.estimated, "stream was", "streams were")
         yield Text(f"tokens and cost are estimates: {closed_streams} closed before the server had sent its counts")

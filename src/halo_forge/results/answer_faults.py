@@ -102,6 +102,8 @@ _BRACE_SYNTAX = _FunctionSyntax(
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
     """The fault of a judged sample, or ``None`` if no `AnswerFault` applies."""
     text = sample.text
+    if sample.finish_reason is FinishReason.LOOP:
+        return None if verdict.passed else AnswerFault.LOOPS
     if sample.episode is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
         return None
     if problem.suffix is not None:  # in fill-in-the-middle, no code or a bare `pass` may be right

@@ -94,7 +94,8 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     run = _JudgedRun(result, (), symptoms, is_later_try=True)
     for check in (_tries_without_verdict, _mixed_revisions, _full_feedback, _conversation_too_long):
         yield from check(run)
-    for check in (_other_model, _several_models, _thought_anyway, _filtered, _refused, _only_reasoning, _cut_off):
+    cuts = (_output_cap, _only_reasoning, _cut_off)
+    for check in (_other_model, _several_models, _thought_anyway, _filtered, _refused, *cuts):
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
@@ -304,8 +305,16 @@ def _prompt_cut(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _context_full(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.anomalies.get(Anomaly.CONTEXT_FULL)) is not None:
-        what = f"the server's context cut off {run.share(affected)} before the token limit"
-        yield _on_samples("context_full", affected, what, _LONGER_CONTEXT_ADVICE)
+        owner = "server" if run.result.setting("model", "engine") in (None, "openai") else "model"
+        what = f"the {owner}'s context cut off {run.share(affected)} before the token limit"
+        yield _on_samples("context_full", affected, what, _LONGER_CONTEXT_ADVICE.replace("server", owner))
+
+
+def _output_cap(run: _JudgedRun) -> Iterator[Caveat]:
+    if (affected := run.symptoms.anomalies.get(Anomaly.OUTPUT_CAP)) is not None:
+        what = f"the server cut off {run.share(affected)} before the token limit"
+        advice = "raise its context or its cap on output, or use another provider of the model"
+        yield _on_samples("output_cap", affected, what, advice)
 
 
 def _thought_anyway(run: _JudgedRun) -> Iterator[Caveat]:
@@ -513,7 +522,7 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     if (failure := run.result.common_failure) is None:
         return
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
-    causes = [caveat for check in kinds for caveat in check(run)]
+    causes = [caveat for check in (*kinds, _output_cap) for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
     if failure.reason == NO_CHANGE:  # an early ending explains only this reason
         causes += _episodes_cut_short(run)
@@ -540,6 +549,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _prompt_too_long,
     _prompt_cut,
     _context_full,
+    _output_cap,
     _thought_anyway,
     _filtered,
     _only_reasoning,

@@ -102,6 +102,8 @@ class ProblemCount(_ResultModel):
     """problems of one group count as one observation in comparisons"""
     tries: dict[int, TryCount] = _omitted_if_empty({})
     """counts for later tries, by try number (2 and up)"""
+    cut: Count = _omitted_if_empty(0)
+    """samples that failed because a limit cut them"""
 
     @model_validator(mode="after")
     def _at_most_n(self) -> Self:
@@ -137,6 +139,8 @@ class SampleCount(_ResultModel):
     passed: Count = 0
     repeats: Count = 0
     """samples with the same program as an earlier sample of the problem, which take its verdict"""
+    cut: Count | None = _omitted_if_none()
+    """samples that failed because the token limit, a server's cap or the context cut them; loops are not counted"""
 
 
 class TokenCount(_ResultModel):
@@ -151,6 +155,8 @@ class TokenCount(_ResultModel):
     completion: Count | None = None
     truncated: Count = 0
     """samples that ended at the token limit"""
+    loops: Count = _omitted_if_empty(0)
+    """samples that were ended because they only repeated themselves"""
     per_second: Amount | None = None
     """generated tokens per wall second of generation"""
     thinking: Count | None = None

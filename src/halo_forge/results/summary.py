@@ -68,8 +68,9 @@ class _Tally:
         if verdict.index < self.first_index:
             self.first_index, self.first_passed = verdict.index, verdict.passed
 
-    def count(self) -> ProblemCount:
+    def count(self, cut: int) -> ProblemCount:
         return ProblemCount(
+            cut=cut,
             n=self.n,
             c=self.passed,
             hash=self.problem.hash,
@@ -86,6 +87,7 @@ class Totals:
     outcomes: Counter[Outcome] = field(default_factory=Counter)
     usage: Usage = NO_TOKENS
     truncated: int = 0
+    loops: int = 0
     estimated: int = 0
     unscored_with_tokens: int = 0
     judge_revisions: set[int] = field(default_factory=set)
@@ -99,6 +101,7 @@ class Totals:
             self.unscored_with_tokens += 1
         self.usage += sample.usage
         self.truncated += sample.finish_reason is FinishReason.LENGTH and Anomaly.CONTEXT_FULL not in anomalies
+        self.loops += sample.finish_reason is FinishReason.LOOP
         self.estimated += Anomaly.TOKENS_ESTIMATED in anomalies
 
     def tokens(self, generation_s: float | None, thinking_cut: int) -> TokenCount:
@@ -109,6 +112,7 @@ class Totals:
             cache_write=usage.cache_write or None,
             completion=completion,
             truncated=self.truncated,
+            loops=self.loops,
             per_second=None if completion is None or not generation_s else completion / generation_s,
             thinking=usage.thinking,
             thinking_cut=thinking_cut,
@@ -221,7 +225,7 @@ class Summary:
             spans, judging, measured, load_s = phase_spans(()), JudgingTime(), (), None
         scored = [tally for tally in tallies if tally.n]
         counts = [(tally.n, tally.passed) for tally in scored]
-        problems = {tally.problem.id: tally.count() for tally in scored}
+        problems = {tally.problem.id: tally.count(symptoms.cut[tally.problem.id]) for tally in scored}
         has_groups = any(problem.group is not None for problem in problems.values())
         groups = group_names(problems, problems) if has_groups else None
 
@@ -258,6 +262,7 @@ class Summary:
                 compiled=sum(tally.compiled for tally in scored),
                 passed=sum(tally.passed for tally in scored),
                 repeats=sum(tally.repeats for tally in scored),
+                cut=symptoms.cut.total(),
             ),
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
             missing=wanted - totals.outcomes.total(),

@@ -76,7 +76,9 @@ class Symptoms:
     """the same samples, by the server's message"""
     only_reasoning: Affected = field(default_factory=Affected)
     only_reasoning_in_full_context: int = 0
-    """further such samples, which the server's context has cut"""
+    """further such samples, which the context or a server's cap has cut"""
+    cut: Counter[str] = field(default_factory=Counter)
+    """samples that might have passed with more tokens, by their problem"""
     may_have_cut_thinking: bool = False  # whether the token limit may have ended any sample of `only_reasoning`
     cut_off: Affected = field(default_factory=Affected)
     """samples whose code the token limit has cut, unless they would never end"""
@@ -156,7 +158,8 @@ class Symptoms:
                 self.passed_without_thinking.add(sample)
 
     def _add_only_reasoning(self, sample: Sample) -> None:
-        if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+        self.cut[sample.problem_id] += sample.finish_reason is FinishReason.LENGTH
+        if _is_cut_before_limit(sample):
             self.only_reasoning_in_full_context += 1
         else:
             self.only_reasoning.add(sample)
@@ -173,18 +176,23 @@ class Symptoms:
             self.filtered.add(sample)
         elif may_need_package and (match := _MISSING_MODULE.search(_NEW_TRACEBACK.split(verdict.detail)[-1])):
             self.missing_modules[match[1] or match[2]].add(sample)
-        elif Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
-            pass  # it is among the `anomalies`, and a higher token limit would not help
+        elif _is_cut_before_limit(sample):  # it is among the `anomalies`, and a higher token limit would not help
+            self.cut[problem.id] += fault is None and is_code_cut(problem, sample, verdict)
         elif fault is not None:
             self.answer_faults[fault].add(sample)
         elif is_code_cut(problem, sample, verdict):  # a block in the right language may have been next
             self.cut_off.add(sample)
+            self.cut[problem.id] += 1
         elif (language := _other_language(problem, sample, verdict)) is not None:
             self.other_languages[problem.language, language].add(sample)
         elif _lacks_main(problem, sample, verdict):
             self.no_main.add(sample)
         elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:
             self.csharp_errors.add(sample)
+
+
+def _is_cut_before_limit(sample: Sample) -> bool:
+    return not {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}.isdisjoint(sample.anomalies or ())
 
 
 def _has_crashed(problem: Problem, verdict: Verdict) -> bool:
@@ -202,7 +210,7 @@ def may_lack_package(problem: Problem, error: str) -> bool:
 
 def _has_only_reasoning(sample: Sample, verdict: Verdict) -> bool:
     """Whether a sample failed because the model thought, and never answered."""
-    has_other_cause = sample.finish_reason in (FinishReason.CONTEXT, FinishReason.FILTERED)
+    has_other_cause = sample.finish_reason in (FinishReason.CONTEXT, FinishReason.FILTERED, FinishReason.LOOP)
     has_no_answer = sample.episode is None and verdict.outcome is Outcome.NO_CODE
     if not has_no_answer or has_other_cause:
         return False

@@ -29,16 +29,16 @@ def warn_on_truncated_thinking(
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             has_warned, tokens = True, advised_budget(limit)
-            options = f"--think-budget {tokens} --fresh"
+            options = f"--think-budget {tokens}"
             if not is_chat():  # a budget needs chat prompts
-                options = f"--max-tokens {tokens} --fresh (if a problem has its own max_tokens, raise that)"
+                options = f"--max-tokens {tokens} (if a problem has its own max_tokens, raise that)"
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
             listener(Note(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}", alarming=True))
         yield sample
 
 
 def _is_truncated_while_thinking(sample: Sample) -> bool:
-    if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+    if {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}.intersection(sample.anomalies or ()):
         return False  # a higher token limit would not help
     only_thought = has_unfinished_thinking(sample.text) or bool(sample.reasoning and not sample.text.strip())
     return only_thought and sample.finish_reason is FinishReason.LENGTH

@@ -122,7 +122,7 @@ def execute(
                 earlier_times=earlier_times(store.identity) if covers_whole_run else (),
                 load_s=load_time(store.identity) if covers_whole_run else None,
             )
-            result = add_tries(result, judging.problems, store, spec.prices)
+            result = add_tries(_with_options(result, spec), judging.problems, store, spec.prices)
             names = source.model_names if isinstance(source, FromFile) else None
             result = deliver(result, problems, store, listener, failure=failure, advice=hint, model_names=names)
             if answered_ids is not None:
@@ -167,6 +167,12 @@ def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, source: 
     return {**run, "model": source.description(store), **prompts}
 
 
+def _with_options(result: Result, spec: RunSpec) -> Result:
+    """A result with its command's options, if it has cut answers. A comparison then says how to finish them."""
+    options = spec.command_line() if result.samples.cut else None
+    return result if options is None else result.model_copy(update={"run": result.run | {"options": options}})
+
+
 @contextmanager
 def _noting_a_stop(listener: Listener, message: Callable[[], str]) -> Iterator[None]:
     try:
@@ -193,7 +199,9 @@ def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
     waiting = [] if "samples_file" in store.identity else [store.waiting_keys]  # the file may no longer have them
     started = {(line.problem_id, line.index) for line in intact_lines(store.files.steps, decode_step)}
-    unfinished = SampleKeys(key for key in started if not store.has_answer(key))  # such as reopened episodes
+    unfinished = SampleKeys(
+        key for key in (*started, *store.cut) if not store.has_answer(key)
+    )  # such as reopened episodes
     if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, unfinished, *waiting)):
         kept = pluralise(unrequested_count, "more of this run is kept", "more of this run are kept")
         listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))

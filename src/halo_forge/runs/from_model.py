@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, replace
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, UserError, pluralise
@@ -17,6 +17,8 @@ from halo_forge.models import fim, gguf
 from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import (
     GGUF_ENGINES,
+    SHORT_LIMIT,
+    ContinuesAnswers,
     Engine,
     GenerationRequest,
     LoadsModel,
@@ -50,6 +52,7 @@ from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
+from halo_forge.results.token_limits import MAX_TOKENS_GIVEN
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.dependencies import mark_unjudgeable
@@ -57,22 +60,25 @@ from halo_forge.runs.earlier_versions import earlier_problems, with_earlier_mode
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
+from halo_forge.runs.forecast import FIRST_ANSWERS, Forecast
 from halo_forge.runs.inputs import ChosenProblems, download_model, fitting_problems, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.learned import learned_by, learned_caveats
 from halo_forge.runs.outputs import result_file, to_human_eval
-from halo_forge.runs.pipeline import generate_requested, missing_requests, with_unjudgeable
+from halo_forge.runs.pipeline import missing_requests, with_unjudgeable
 from halo_forge.runs.planning import Workload, engine_request
 from halo_forge.runs.resume import (
     FINGERPRINT,
     Resumption,
     check_weights,
     started_run,
+    stored_default_limit,
     stored_gap_limit,
     stored_prompt_revision,
 )
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSpec, StageSpec
+from halo_forge.runs.token_limit import HigherLimit, generate_or_finish
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer
@@ -128,7 +134,7 @@ class FromModel:
         self._sampling = self._solver.sampling(sampling)
         if callable(spec.model):  # it does its own sampling, so only a setting that --greedy implies is known
             unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in spec.chosen_sampling())
-            self._sampling = replace(self._sampling, left_to_server=unknown_settings)
+            self._sampling = replace(self._sampling, left_to_server=unknown_settings, think_room=None)
         request = EngineRequest(self._model, self._sampling, longest_prompt=0, concurrency=spec.concurrency)
         check_request(replace(request, options=spec.engine_option))  # before anything is downloaded or built
         self._set_problems(chosen)
@@ -254,6 +260,9 @@ class FromModel:
         self._sampling = replace(before, prompt_revision=revision)
         if self._chooses_gap_limit:  # the default depends on the problems, of which the stored run may have had others
             self._sampling = replace(self._sampling, max_tokens=stored_gap_limit([self.output]) or usual.max_tokens)
+        # A decision chooses the limit for both of its models, and finishes the cut answers of a run that it reuses.
+        if not isinstance(self._spec, StageSpec) and (limit := stored_default_limit(self._spec, [self.output])):
+            self._sampling = replace(self._sampling, max_tokens=limit, think_room=None)
         return self._sampling != before
 
     def _report_engine_and_prompts(self) -> None:
@@ -322,6 +331,9 @@ class FromModel:
             refused = stored_samples(files, is_refused) if self._spec.retry_refused else ()
             raises_limit = step_limit.raises_limit(settings, self._spec)
             continued = stored_samples(files, step_limit.ended_at_limit) if raises_limit else ()
+            if rise := HigherLimit.between(settings, {"sampling": self._sampling_identity()}, problems.problems):
+                rise = replace(rise, closes_thinking=self._is_open and capabilities(self._engine).closes_thinking)
+                continued = stored_samples(files, lambda sample: rise.start_of(sample) is not None)
             for regenerated in chain(refused, continued):
                 kept.judged.discard(regenerated.sample.key)
                 kept.waiting.discard(regenerated.sample.key)
@@ -409,7 +421,11 @@ class FromModel:
 
     def _prompt_flags(self) -> JSONObject:
         agent = self._solver.agent
-        return {PROMPT_NAMES_STEP_LIMIT: True} if agent is not None and agent.mentions_step_limit else {}
+        flags = {
+            PROMPT_NAMES_STEP_LIMIT: agent is not None and agent.mentions_step_limit,
+            MAX_TOKENS_GIVEN: self._spec.max_tokens is not None,
+        }
+        return {name: True for name, is_set in flags.items() if is_set}
 
     def _sampling_identity(self) -> JSONObject:
         agent = self._solver.agent
@@ -433,7 +449,12 @@ class FromModel:
         may_differ = self._spec.rejudge or not isinstance(self._engine, ServesWeights)
         if changes and may_differ and self.plan(self._chosen.problems).completion_tokens == 0:
             changes = ()
-        return Resumption(self.output, requested, self._spec, problems, changes)
+        closes_thinking = capabilities(self._engine).closes_thinking
+        resumption = Resumption(self.output, requested, self._spec, problems, changes, closes_thinking=closes_thinking)
+        if resumption.higher_limit is not None:
+            resumption.check()  # first, because a server is tested with tokens that may cost money
+            resumption.higher_limit.check_engine(RunFiles.of(self.output), self._engine, self._sampling)
+        return resumption
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
@@ -455,9 +476,17 @@ class FromModel:
                 generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
                 limit = longest_answer(judging.problems.problems, self._sampling)
                 generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=self._is_chat)
+                if limit > SHORT_LIMIT and self._solver.agent is None and not store.cut:
+                    generate = partial(self._forecast(store, judging, counts).announced, generate, self._listener)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
+
+    def _forecast(self, store: RunStore, judging: Judging, counts: Counts) -> Forecast:
+        requests = islice(self._missing(judging.problems, store), FIRST_ANSWERS)
+        first = [(request.problem.id, request.first_index) for request in requests]
+        may_stop_after_code = self._is_chat() and not (self._spec.stop_after_code or self._spec.protocol)
+        return Forecast(first, counts.to_generate, self._spec.prices, may_stop_after_code)
 
     def _is_chat(self) -> bool:
         return not has_completion_prompts(self.settings())
@@ -559,9 +588,13 @@ class FromModel:
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
         warning = {identity.WEIGHTS_WARNING: self._weights_warning}  # it stays if the server gets its old weights back
         remote = {identity.REMOTE: is_remote(self._engine.info.source)}
-        identity.add_to_model(store, {identity.DETERMINISTIC: self._engine.info.deterministic, **warning, **remote})
+        # A continued answer is computed in another order, so the same seed need not give it again.
+        is_deterministic = self._engine.info.deterministic and not (
+            store.cut and isinstance(self._engine, ContinuesAnswers)
+        )
+        identity.add_to_model(store, {identity.DETERMINISTIC: is_deterministic, **warning, **remote})
 
-        generate = partial(generate_requested, sampler, requests, self._cancel)
+        generate = partial(generate_or_finish, self._engine, self._sampling, sampler, requests, self._cancel)
         model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
         samples = judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
         was_completion = store.identity["model"].get("prompt_style") == PromptStyle.COMPLETION

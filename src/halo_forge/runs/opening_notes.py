@@ -12,6 +12,7 @@ from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import SERVER
+from halo_forge.results.token_limits import TokenLimits
 from halo_forge.store import RunStore
 from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
@@ -44,8 +45,9 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
             yield Note(f"WARNING: {choice.warning}", alarming=True)
     if settings.prompt_revision != new.prompt_revision:
         yield kept_revision_note(settings.prompt_revision)
-    if settings.max_tokens != new.max_tokens:
-        yield Note(f"note: the stored run keeps --max-tokens {settings.max_tokens}; --fresh gives {new.max_tokens}")
+    kept, usual = (TokenLimits(one.max_tokens, one.think_budget, one.think_room) for one in (settings, new))
+    if kept != usual and "max_tokens" not in (settings.left_to_server or ()):
+        yield Note(f"note: the stored run keeps --max-tokens {kept.max_tokens}; --fresh gives {usual}")
 
 
 def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) -> Note:

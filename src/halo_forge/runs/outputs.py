@@ -65,6 +65,7 @@ def run_outputs(result: Path) -> list[Output]:
         Output(result, _is_result),
         Output(files.samples, _IS_SAMPLES),
         Output(files.generated, _IS_SAMPLES),
+        Output(files.cut, _IS_SAMPLES),
         Output(files.steps, lines_with("problem_id", "problem_hash", "step")),
         Output(files.hardware, lines_with("session", "devices")),
         Output(files.pending, lines_with("run", "problems", "wanted")),
@@ -76,7 +77,7 @@ def run_outputs(result: Path) -> list[Output]:
         later_tries = files.of_all_tries()
     for later in later_tries:
         outputs.append(Output(later.run, document_with("try", "feedback")))
-        outputs += [Output(path, _IS_SAMPLES) for path in (later.samples, later.generated)]
+        outputs += [Output(path, _IS_SAMPLES) for path in (later.samples, later.generated, later.cut)]
     return outputs
 
 

@@ -179,14 +179,16 @@ class Pipeline:
 
 
 def missing_requests(problems: Iterable[Problem], samples: int, store: RunStore) -> Iterator[GenerationRequest]:
-    """The samples that still have to be generated, as ranges of consecutive indices."""
+    """The samples that still have to be generated, as ranges of consecutive indices, and each cut one by itself."""
     for problem in problems:
         # Check `waiting_keys` first: another thread may move a sample from there to `judged_keys` between the checks.
         keys = ((problem.id, index) for index in range(samples))
         for is_stored, group in groupby(keys, lambda key: key in store.waiting_keys or key in store.judged_keys):
-            if not is_stored:
-                indices = [index for _, index in group]
-                yield GenerationRequest(problem, indices[0], len(indices))
+            if is_stored:
+                continue
+            for cut, same_start in groupby(group, store.cut.get):
+                indices = [index for _, index in same_start]
+                yield GenerationRequest(problem, indices[0], len(indices), cut)
 
 
 def generate_missing(

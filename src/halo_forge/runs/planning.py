@@ -13,7 +13,7 @@ from dataclasses import astuple, dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
 from halo_forge.models.registry import EngineRequest, ModelSource
 from halo_forge.problems.base import inferred_languages
 from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
@@ -69,7 +69,7 @@ class Workload:
             if spec.max_tries > 1 and generated:
                 with store_errors(output):
                     not_needed.update(self._later_tries_not_needed(RunFiles.of(output), scope, stored))
-            bounds = list(self._answer_bounds(lengths, not_needed))
+            bounds = list(self._answer_bounds(lengths, not_needed, engine.context))
         else:
             bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
         samples = count * len(self.problems)
@@ -104,9 +104,7 @@ class Workload:
     def _is_greedy(self, problem: Problem) -> bool:
         if callable(self.spec.model):  # it gets no sampling settings, not even a problem's own
             return self.spec.greedy
-        sampling = self.sampling.of(problem)
-        server_decides = problem.sampling.temperature is None and "temperature" in (sampling.left_to_server or ())
-        return sampling.top_k == 1 or (sampling.temperature == 0 and not server_decides)
+        return self.sampling.of(problem).is_greedy
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
@@ -137,10 +135,13 @@ class Workload:
                 kept -= {refused.sample.key for refused in stored_samples(current, is_refused)}
             yield from ((problem_id, number) for problem_id, _ in kept | passed)
 
-    def _answer_bounds(self, lengths: Sequence[int], not_needed: Counter[_Try]) -> Iterator[TokenUpperBound]:
+    def _answer_bounds(
+        self, lengths: Sequence[int], not_needed: Counter[_Try], context: int | None
+    ) -> Iterator[TokenUpperBound]:
         """A bound for each try of each problem. It is reached if every answer is wrong and of maximum length."""
         for problem, prompt in zip(self.problems, lengths, strict=True):
-            answer_tokens = self.sampling.of(problem).max_total_tokens
+            limit = self.sampling.of(problem).max_total_tokens
+            answer_tokens = min(limit, context or limit)
             history_tokens = answer_tokens + feedback.MAX_BYTES // BYTES_PER_TOKEN
             for number in range(1, self.spec.max_tries + 1):
                 left = max(0, self.spec.samples_each - not_needed[problem.id, number])
@@ -189,12 +190,17 @@ class Workload:
                 f"a right answer may be cut off, so {advice}"
             )
 
+    def _needed_room(self, problem: Problem) -> int:
+        """The tokens that the context should leave for an answer. The default limit is more than most answers need."""
+        sampling = self.sampling.of(problem)
+        return sampling.max_total_tokens if sampling.think_room is None else SHORT_LIMIT
+
     def _long_prompt_warnings(self, lengths: Sequence[int], context: int | None) -> Iterator[str]:
         if context is None:
             return
         # Problems with `prompt_tokens` need no warning, because the run leaves them out if they do not fit.
         estimates = [(p, tokens) for p, tokens in zip(self.problems, lengths, strict=True) if p.prompt_tokens is None]
-        needed_contexts = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in estimates]
+        needed_contexts = [tokens + self._needed_room(problem) for problem, tokens in estimates]
         largest = max(needed_contexts, default=0)
         advice = f"give the model a context of about {largest:,}, or leave these problems out"
         if too_long := sum(tokens >= context for _, tokens in estimates):
@@ -216,8 +222,9 @@ def engine_request(
     """The request for an engine with room for the longest prompt and answer of `problems`."""
     prompt_bytes = longest_prompt(problems, sampling)
     answer_tokens = longest_answer(problems, sampling)
-    # The prompt of a later try also contains all earlier answers and their feedback.
-    prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer_tokens + feedback.MAX_BYTES)
+    # The prompt of a later try also contains all earlier answers, without their thinking, and their feedback.
+    earlier_answer = answer_tokens if sampling.think_room is None else SHORT_LIMIT  # longer ones take from that room
+    prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * earlier_answer + feedback.MAX_BYTES)
     chosen = spec.chosen_sampling()
     return EngineRequest(
         source, sampling, prompt_bytes, answer_tokens, spec.concurrency, spec.engine_option, chosen, dry_run

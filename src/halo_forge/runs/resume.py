@@ -2,7 +2,7 @@
 
 A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three questions are asked in turn:
 
-1. Would the current settings generate the same texts? If not, it is a different run.
+1. Would the current settings generate the same texts? If not, it is a different run, unless a limit was raised.
 2. Would they give the same verdicts? If not, the texts have to be judged again.
 3. Do they add problems, tools or samples? Then the identity grows. A changed problem without samples is new too.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
@@ -18,11 +19,13 @@ from halo_forge.models.messages import as_object
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
+from halo_forge.results.token_limits import TokenLimits
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.judging import with_cluster_of_result
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec, StageSpec
+from halo_forge.runs.token_limit import HigherLimit, with_limits_of
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
@@ -35,9 +38,10 @@ from halo_forge.store.identity import (
     resumed_identity,
 )
 from halo_forge.store.lines import decode_judged, encode_document, intact_lines
+from halo_forge.store.reopening import read_cut
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run, has_texts
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -78,6 +82,15 @@ def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
     return None
 
 
+def stored_default_limit(spec: RunSpec, outputs: Iterable[Path]) -> int | None:
+    """The default token limit of an earlier version, if one of these runs has it and `spec` asks for no other."""
+    for output in () if spec.fresh or spec.max_tokens is not None else outputs:
+        limits = TokenLimits.of(started_run(RunFiles.of(output)))
+        if limits is not None and limits.is_former_default and limits.think_budget == spec.think_budget:
+            return limits.max_tokens
+    return None
+
+
 def check_weights(stored: JSONObject, fingerprint: JSONObject) -> tuple[tuple[str, ...], Note | None]:
     """Check that a server still has the weights of the `started_run`, given its current `fingerprint`.
 
@@ -111,10 +124,18 @@ class Resumption:
         renamed: the current id for each stored id that has changed.
         corrects_problems: whether this version reads the problems differently from the one that stored the run.
         rejudges: whether every text gets a new verdict. The settings that decide verdicts may then differ.
+        higher_limit: the rise of the token limit, if there is one.
     """
 
     def __init__(
-        self, output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, changes: tuple[str, ...] = ()
+        self,
+        output: Path,
+        identity: JSONObject,
+        spec: RunSpec,
+        problems: ProblemSet,
+        changes: tuple[str, ...] = (),
+        *,
+        closes_thinking: bool = False,
     ) -> None:
         self.output, self.identity, self.spec = output, identity, spec
         self.other_differences = changes
@@ -127,6 +148,13 @@ class Resumption:
         self.renamed: Mapping[str, str] = {} if self.earlier is None else self.earlier.renamed
         self.corrects_problems = self.earlier is not None and self.earlier.are_corrected
         self.rejudges = spec.rejudge or self.corrects_problems
+        rise = HigherLimit.between(self.stored, identity, problems.problems)
+        self.higher_limit = rise and replace(rise, closes_thinking=closes_thinking)
+
+    def _continues(self, sample: Sample) -> bool:
+        if self.higher_limit is None:
+            return step_limit.ended_at_limit(sample)
+        return self.higher_limit.start_of(sample) is not None
 
     def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
         """Start or resume the run. Raises `StoreError` if the stored run has other settings, or cannot be written."""
@@ -140,7 +168,8 @@ class Resumption:
             renamed=self.renamed,
             retry_refused=self.spec.retry_refused,
             scope=None if isinstance(self.spec, StageSpec) else requested,
-            continues=step_limit.ended_at_limit if raises_limit else None,
+            continues=self._continues if raises_limit or self.higher_limit else None,
+            start_of=None if self.higher_limit is None else self.higher_limit.start_of,
             on_verdict=on_verdict,
             reconcile=self.reconcile,
         )
@@ -150,6 +179,9 @@ class Resumption:
         if raises_limit:
             rise = f"the step limit rises from {step_limit.step_limit(self.stored)} to {self.spec.max_steps}"
             listener(Note(f"{rise}: the episodes that reached it continue, and the others are kept"))
+        if self.higher_limit is not None:
+            rise = f"the token limit rises from {self.higher_limit.old} to {self.higher_limit.new}"
+            listener(Note(f"{rise}: the answers that were cut are finished, and the others are kept"))
         return store
 
     def check(self) -> None:
@@ -171,7 +203,11 @@ class Resumption:
             return requested
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
+        if self.higher_limit is not None:
+            resumed = with_limits_of(resumed, requested)
         hashes = self._check_same_texts(files, resumed, requested)
+        if self.higher_limit is not None:
+            self.higher_limit.check_all_fit(files)
         keeps_verdicts = not self.rejudges and _has_verdicts(files)
         if keeps_verdicts:
             _check_same_verdicts(files, resumed, requested, hashes)
@@ -213,7 +249,7 @@ class Resumption:
         progress = peek(files)
         unjudged = requested["hashes"].keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
         waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
-        unanswered = unjudged - {self.renamed.get(name, name) for name, _ in waiting}
+        unanswered = unjudged - {self.renamed.get(name, name) for name, _ in (*waiting, *read_cut(files))}
         unbound = {"hashes": unjudged, "prompts": unanswered, "forms": unanswered}
         return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
 

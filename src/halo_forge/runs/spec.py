@@ -11,6 +11,7 @@ Nothing is opened here. `halo_forge.runs.execute` checks whether the files and t
 from __future__ import annotations
 
 import inspect
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields, replace
 from datetime import date
@@ -23,7 +24,7 @@ from halo_forge.answers.protocols import find_protocol
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import UserError, option_of
 from halo_forge.judge.client import default_workers
-from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
+from halo_forge.models.base import ANSWER_TOKENS, SHORT_LIMIT, ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
 from halo_forge.runs.fields import (
@@ -46,15 +47,15 @@ from halo_forge.runs.fields import (
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
 from halo_forge.types import Feedback, LimitOverrides, Limits, Prices, Problem, PromptStyle
+from halo_forge.types.thinking import THINKING_TOKENS
 from halo_forge.types.verdict import MAX_TRIES
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSettings
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
 MAX_SAMPLES = 1_000_000
-AGENT_MAX_TOKENS = 4096  # per reply, which may have to write a whole file
 ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
-GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SamplingSettings().max_tokens)  # both defaults of fill-in-the-middle
+GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SHORT_LIMIT)  # both defaults of fill-in-the-middle
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price <= 1e9, "give US dollars for a million tokens, 0 to 1e9", "is not valid")
 _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
@@ -69,6 +70,7 @@ _NOT_FOR_FIM = (
 )  # fmt: skip
 _NOT_FOR_AGENT_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
 _NOT_FOR_FUNCTIONS = ("protocol", "sampling", "engine", "engine_option", "request_field", "concurrency")
+_NOT_REPEATED = ("output", "fresh", "rejudge", "retry_refused", "html", "track", "workers")
 _CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
@@ -301,8 +303,10 @@ class RunSettings(ScoreSettings, frozen=True):
         harness = self.harness
         names = () if harness is None else ("temperature", "top_p", "max_tokens", "system_prompt", "prompt_style")
         defaults = {name: getattr(harness, name) for name in names}
-        if self.is_agent:
-            defaults["max_tokens"] = AGENT_MAX_TOKENS
+        if harness is None:
+            defaults["max_tokens"] = ANSWER_TOKENS
+        if harness is None and self.max_tokens is None and self.think_budget is None:
+            defaults["think_room"] = THINKING_TOKENS
         defaults["request_fields"] = self.request_field or None
         tries = self.max_tries if self.max_tries > 1 else None
         return SamplingSettings(**defaults | self._given_sampling(), protocol=harness, tries=tries)
@@ -389,7 +393,21 @@ class RunSpec(RunSettings, frozen=True):
         is_one_line = all(p.solution is not None and "\n" not in p.solution.rstrip() for p in problems)
         if self.max_tokens is None and is_one_line and not any(p.is_tree for p in problems):
             defaults["max_tokens"] = ONE_LINE_MAX_TOKENS
+        elif self.max_tokens is None and self.protocol is None:
+            defaults["max_tokens"] = SHORT_LIMIT
         return type(self)(**{**dict(self), **defaults})
+
+    def command_line(self) -> list[str] | None:
+        """The options of ``benchmark run`` that repeat this run; ``None`` if none do, or if they may hold a secret."""
+        has_secrets = self.request_field or self.cluster or any(sign in str(self.model) for sign in "@?")
+        if (
+            has_secrets
+            or type(self) is not RunSpec
+            or not (isinstance(self.model, str) and isinstance(self.prompts, str))
+        ):
+            return None
+        given = {"model": self.model, "prompts": self.prompts} | self.given()
+        return [word for name, value in given.items() if name not in _NOT_REPEATED for word in _as_options(name, value)]
 
     @property
     def inputs(self) -> list[str]:
@@ -401,6 +419,23 @@ class RunSpec(RunSettings, frozen=True):
         named = (*sets, self.only, *agent_files, self.model, self.samples_file)
         server_lists = [expanduser(name[1:]) for name in map(str, (self.model, self.cluster)) if name.startswith("@")]
         return [name.removeprefix(SCRIPTED) for name in named if isinstance(name, str)] + server_lists
+
+
+def _as_options(name: str, value: Any) -> list[str]:
+    """A setting as words of the command line."""
+    if name == "thinking":
+        values = ["on" if value else "off"]
+    elif isinstance(value, bool):
+        return [option_of(name if value else f"no_{name}")]
+    elif isinstance(value, Mapping):
+        values = [f"{key}={item}" for key, item in value.items()]
+    elif name == "stop":
+        values = list(value)
+    elif isinstance(value, list | tuple):
+        values = [shlex.join(value) if name == "compile_flags" else ",".join(map(str, value))]
+    else:
+        values = [str(value)]
+    return [f"{option_of(name)}={one}" for one in values]
 
 
 class StageSpec(RunSpec, frozen=True):

@@ -89,13 +89,19 @@ class LaterTries:
         missing = [key for key in sorted(failures) if key not in store.judged_keys and key not in store.waiting_keys]
         problems = {problem.id: problem for problem in self.judging.problems.problems}
         messages = self._feedback_messages([failures[key] for key in missing], problems)
+        messages |= {key: cut.feedback for key, cut in store.cut.items() if key in messages and cut.feedback}
         counts.to_generate, counts.already_generated = len(messages), len(failures) - len(missing)
         if messages:
             self.load()
 
         def generate() -> Iterator[Sample]:
             requests = (
-                GenerationRequest(problems[name].in_try(failures[name, index].answered_with(message)), index, 1)
+                GenerationRequest(
+                    problems[name].in_try(failures[name, index].answered_with(message)),
+                    index,
+                    1,
+                    store.cut.get((name, index)),
+                )
                 for (name, index), message in messages.items()
             )
             return (replace(sample, feedback=messages[sample.key]) for sample in self.generate(requests))

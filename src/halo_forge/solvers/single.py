@@ -24,7 +24,7 @@ from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import EngineRequest, open_engine
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import function_end, prompt_for
-from halo_forge.types import Problem, PromptStyle, Sample
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
 
 
 class SingleTurnSolver:
@@ -64,7 +64,10 @@ class SingleTurn:
         def with_prompts() -> Iterator[Request]:
             for request in requests:
                 problems[request.problem.id] = request.problem
-                yield Request(prompt_for(request.problem, self.engine.settings), request.first_index, request.count)
+                prompt = prompt_for(request.problem, self.engine.settings)
+                if request.cut is not None:
+                    prompt = replace(prompt, written=_as_reply(request.cut))
+                yield Request(prompt, request.first_index, request.count)
 
         for reply in self.engine.reply(with_prompts(), cancel):
             yield _as_sample(reply, problems[reply.prompt_id], self.engine.settings)
@@ -81,6 +84,20 @@ def open_sampler(request: EngineRequest) -> Sampler:
 def _as_sampler(model: Engine | Sampler) -> Sampler:
     """Wrap an engine in `SingleTurn`. A script or a plug-in that already is a `Sampler` is returned unchanged."""
     return model if isinstance(model, Sampler) else SingleTurn(model)
+
+
+def _as_reply(cut: Sample) -> Reply:
+    return Reply(
+        cut.problem_id,
+        cut.index,
+        cut.text,
+        finish_reason=FinishReason.LENGTH,
+        token_ids=cut.token_ids,
+        seed=cut.seed,
+        reasoning=cut.reasoning,
+        model=cut.model,
+        **cut.usage.fields(),
+    )
 
 
 def _as_sample(reply: Reply, problem: Problem, settings: SamplingSettings) -> Sample:

@@ -34,6 +34,7 @@ _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".problems.jsonl",
     ".steps.jsonl",
     ".pending.jsonl",
+    ".cut.jsonl",
 )
 _READ_ONLY_ERRNOS = (errno.EACCES, errno.EPERM, errno.EROFS)
 _REMEDIES = {errno.ENOSPC: "make room", errno.EDQUOT: "make room", errno.EFBIG: "allow larger files"}
@@ -53,6 +54,7 @@ class RunFiles:
     problems: Path
     steps: Path
     pending: Path
+    cut: Path  # the answers that a higher token limit is to finish
 
     @classmethod
     def of(cls, output: Path) -> RunFiles:

@@ -25,7 +25,7 @@ _EMPTY_RESULT_START = b'{\n  "total": 0,'
 _ABSENT = object()
 
 EARLIER_TIMES = "earlier_times"
-"""An identity key that is not a setting: the time that episodes took before a higher step limit continued them."""
+"""An identity key that is not a setting: the time that samples took before a higher limit continued them."""
 
 Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 """Called as ``(files, stored, requested)``; returns the run's new identity, or raises `StoreError` if runs differ."""
@@ -49,7 +49,7 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
 
 def files_with_work(files: RunFiles) -> list[Path]:
     """The files that hold a run's work; none if it ended before its first sample, such as on a refused option."""
-    paths = filter(has_content, (files.samples, files.generated, files.steps, files.result, files.trackers))
+    paths = filter(has_content, (files.samples, files.generated, files.steps, files.cut, files.result, files.trackers))
     return [path for path in paths if path != files.result or not _counts_nothing(path)]
 
 
@@ -59,7 +59,7 @@ def _counts_nothing(result: Path) -> bool:
 
 
 def earlier_times(identity: JSONObject) -> list[Times]:
-    """The times that episodes took before they were continued. They count for the run, but no sample records them."""
+    """The times that samples took before they were continued. They count for the run, but no sample records them."""
     return [Times(**times) for times in identity.get(EARLIER_TIMES, ())]
 
 

@@ -1,7 +1,7 @@
-"""Removes samples from a run so that they are generated again: refused ones, and episodes at a raised step limit.
+"""Removes samples from a run so that they are generated again: refused ones, and those at a limit that was raised.
 
-An episode keeps its steps, and continues with its next request. Its steps are stored before its sample is removed, so
-nothing is lost if the process is killed in between.
+An episode keeps its steps, and continues with its next request. A cut answer keeps its text, in ``x.cut.jsonl``. Both
+are stored before the sample is removed, so nothing is lost if the process is killed in between.
 """
 
 from __future__ import annotations
@@ -12,13 +12,21 @@ from itertools import pairwise
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import GeneratedSample, Times, decode_generated, decode_lines, intact_lines
+from halo_forge.store.lines import (
+    GeneratedSample,
+    Times,
+    decode_generated,
+    decode_lines,
+    encode_generated,
+    intact_lines,
+)
 from halo_forge.store.resume import peek
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey
 from halo_forge.types.verdict import MAX_TRIES
 
 SampleFilter = Callable[[Sample], bool]
+StartOf = Callable[[Sample], Sample | None]  # the part of a sample from which it continues, if it does
 
 
 def is_refused(sample: Sample) -> bool:
@@ -47,13 +55,34 @@ def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> 
     return [known for known in times.values() if known != Times()]
 
 
+def read_cut(files: RunFiles) -> dict[SampleKey, Sample]:
+    """The cut answers of one try. Some may have been finished since."""
+    return {line.sample.key: line.sample for line in intact_lines(files.cut, decode_generated)}
+
+
+def keep_cut(files: RunFiles, start_of: StartOf) -> None:
+    """Store the starts of the answers that will continue, for each try of a locked run. `reopen` comes next."""
+    for one in (files, *files.of_all_tries()):
+        starts = (start_of(stored.sample) for stored in stored_samples(one, lambda _: True))
+        write_cut(one, read_cut(one) | {start.key: start for start in starts if start is not None})
+
+
+def write_cut(files: RunFiles, cut: dict[SampleKey, Sample]) -> None:
+    if cut:
+        disk.atomic_write(files.cut, (encode_generated(GeneratedSample(sample, Times())) for sample in cut.values()))
+    elif files.cut.exists():
+        disk.remove(files.cut)
+
+
 def remove_orphaned_tries(files: RunFiles) -> None:
     """Remove each try of a locked run whose previous try is gone, since it would not continue the new answer."""
     for feedback in Feedback:
         for previous, later in pairwise([files, *(files.of_try(feedback, n) for n in range(2, MAX_TRIES + 1))]):
             if later.run.exists():
                 before, after = peek(previous), peek(later)
-                _remove(later, set((after.judged | after.waiting) - (before.judged | before.waiting)))
+                answered = before.judged | before.waiting
+                _remove(later, set((after.judged | after.waiting) - answered))
+                write_cut(later, {key: cut for key, cut in read_cut(later).items() if key in answered})
 
 
 def _remove(files: RunFiles, keys: set[SampleKey]) -> None:

@@ -37,7 +37,17 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.pending import PendingResult
-from halo_forge.store.reopening import SampleFilter, is_refused, remove_orphaned_tries, reopen, stored_samples
+from halo_forge.store.reopening import (
+    SampleFilter,
+    StartOf,
+    is_refused,
+    keep_cut,
+    read_cut,
+    remove_orphaned_tries,
+    reopen,
+    stored_samples,
+    write_cut,
+)
 from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
@@ -65,6 +75,7 @@ class RunStore(Closeable):
         judged_keys, waiting_keys: the judged and the waiting samples. These are the store's own sets: do not keep or
             change them.
         endings: how the stored episodes ended.
+        cut: the start of each missing sample that a lower token limit has cut.
         has_written_problems: whether this session has called `write_problems`.
     """
 
@@ -82,6 +93,7 @@ class RunStore(Closeable):
         self._progress = progress
         self._waiting_at_start = SampleKeys(progress.waiting)
         self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text
+        self.cut = {key: sample for key, sample in read_cut(files).items() if not self.has_answer(key)}
         self._samples = Appender(files.samples)
         self._generated = Appender(files.generated)
         self._earlier_hardware: list[JSONObject] | None = None
@@ -103,6 +115,7 @@ class RunStore(Closeable):
         retry_refused: bool = False,
         scope: Scope | None = None,
         continues: SampleFilter | None = None,
+        start_of: StartOf | None = None,
     ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
 
@@ -117,8 +130,9 @@ class RunStore(Closeable):
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             retry_refused: generate the samples again that a server refused. The time that they took is not kept.
             scope: limits `retry_refused` to these samples.
-            continues: selects the episodes to continue under the new identity (a higher step limit). The old result and
+            continues: selects the samples to continue under the new identity (a higher limit). The old result and
                 its samples are kept in a backup.
+            start_of: the text from which such a sample continues, unless it is an episode.
 
         Raises:
             StoreError: another process has the run open, `output` belongs to a different run, or it cannot be written.
@@ -152,7 +166,9 @@ class RunStore(Closeable):
                     requeue_judged(try_files)
                     rename_waiting(try_files, renamed or {})
                 identity = with_earlier_times(identity, map(Times.without_judging, earlier_times(identity)))
-            if continues is not None:  # after a crash, these episodes just end again
+            if start_of is not None:
+                keep_cut(files, start_of)
+            if continues is not None:  # after a crash, these samples just end again
                 times = reopen(files, identity, continues)
                 identity = with_earlier_times(identity, [*earlier_times(identity), *times])
             if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
@@ -317,6 +333,7 @@ class RunStore(Closeable):
             self._samples.close()
             self._generated.close()
             StepLog(self.files.steps, self.has_answer).close()  # a killed session has left them
+            write_cut(self.files, {key: sample for key, sample in self.cut.items() if not self.has_answer(key)})
             if self.waiting_keys or not self.files.generated.exists():
                 return
             if self.judged_keys:
@@ -337,12 +354,12 @@ class RunStore(Closeable):
 
 
 def has_texts(files: RunFiles) -> bool:
-    return any(map(disk.has_content, (files.samples, files.generated, files.steps)))
+    return any(map(disk.has_content, (files.samples, files.generated, files.steps, files.cut)))
 
 
 def back_up_run(files: RunFiles) -> None:
     """Move the files of a run away, so that a new one can start."""
     # The identity stays in place until it is replaced, so that samples are never stored with another identity.
     # The trackers file is moved first, so that no tracker ever receives another run's samples.
-    others = (files.hardware, files.result, files.problems, files.pending)
+    others = (files.cut, files.hardware, files.result, files.problems, files.pending)
     disk.back_up(files, [files.trackers, files.tries, files.samples, files.generated, files.steps, *others])

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.models.directories import Checkpoint, has_whole_weights, model_directory
+from halo_forge.results.token_limits import TokenLimits
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
@@ -56,7 +57,7 @@ def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
         rules_revision=stored.get("revision", 1),
         prompt_revision=settings.get("prompt_revision", FIRST_PROMPT_REVISION),
         is_agent=bool(settings.get("agent")),
-        max_tokens=settings.get("max_tokens"),
+        max_tokens=_in_current_format(stored, paths)["settings"].get("max_tokens"),
         train=frozenset(stored.get("train", ())),
     )
 
@@ -105,7 +106,7 @@ def _read_plan(paths: RunPaths) -> JSONObject | None:
 
 def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
-    old, new = _relevant_settings(_in_current_format(stored)), _relevant_settings(requested)
+    old, new = _relevant_settings(_in_current_format(stored, paths)), _relevant_settings(requested)
     changeable = _changeable_fields(paths)
     if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
         changeable |= {"base"}
@@ -224,7 +225,20 @@ def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONO
         files.atomic_write(paths.corrected, [])
 
 
-def _in_current_format(stored: JSONObject) -> JSONObject:
+def _in_current_format(stored: JSONObject, paths: RunPaths) -> JSONObject:
+    """A stored plan as this version would write it. Up to version 1.2, only an agent's phases show its token limit."""
+    stored = _with_named_settings(stored)
+    first_phases = (
+        read_identity(RunFiles.of(result)) or {} for result in (paths.baseline, paths.base_dev, paths.cycle(1).samples)
+    )
+    limits = next(filter(None, map(TokenLimits.of, first_phases)), None)
+    if limits is None or not limits.is_former_default or limits.think_budget is not None:
+        return stored
+    limit = {"max_tokens": limits.max_tokens}
+    return stored | {part: limit | stored[part] for part in ("settings", "teacher") if stored.get(part)}
+
+
+def _with_named_settings(stored: JSONObject) -> JSONObject:
     """Convert the plan of an early version, which has its settings as command-line arguments under ``common``."""
     if "common" not in stored:
         return stored

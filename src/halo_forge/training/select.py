@@ -226,7 +226,9 @@ def select(
     duplicates = DuplicateFilter(rules.per_problem)
     for candidate in sorted(judged, key=lambda c: (len(c.history), _length_key(c), random_key(c, rules.seed))):
         problem_id = candidate.sample.problem_id
-        if reward(candidate.verdict) < min_reward.get(problem_id, _ACCEPTED) or _is_failed_repair(candidate):
+        if candidate.sample.finish_reason is FinishReason.LENGTH:  # its verdict says little about the model
+            dropped[Dropped.CUT_OFF] += 1
+        elif reward(candidate.verdict) < min_reward.get(problem_id, _ACCEPTED) or _is_failed_repair(candidate):
             dropped[Dropped.NOT_GOOD_ENOUGH] += 1
         elif _is_cut_off(candidate, finished_ids):
             dropped[Dropped.CUT_OFF] += 1

@@ -165,8 +165,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     train_samples: _Samples = 8
     temperature: _Temperature = 0.7
     train_temperature: _Temperature = 0.8
-    top_p: float = 0.95  # stored plans include top_p and max_tokens even if the user did not set them
-    max_tokens: int = 512
+    top_p: float = 0.95  # stored plans include it even if the user did not set it
     seed: int = 0
     feedback: Annotated[Literal["errors", "full"] | None, _ONLY_ERRORS, _AS_DEFAULT] = None
     dev_share: _Share = 0.1
@@ -200,8 +199,6 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     def phase_settings(self) -> RunSettings:
         """The settings that all sampling phases (baseline, cycles, dev and final test) have in common."""
         names = RunSettings.model_fields.keys() - _NOT_PASSED_TO_PHASES
-        if self.is_agent and "max_tokens" not in self.model_fields_set:
-            names.remove("max_tokens")  # an agent has its own default
         shared = {name: value for name, value in self if name in names}
         shared["agent"] = self.is_agent or None  # an implied --agent must give the same stored plan
         return RunSettings(**shared)

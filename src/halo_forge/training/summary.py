@@ -389,4 +389,5 @@ def _with_counts(result: Result, counts: Counts) -> Result:
         name: ProblemCount(n=counts[name][0], c=counts[name][1], group=problem.group)
         for name, problem in (result.problems or {}).items()
     }
-    return result.model_copy(update={"problems": problems})
+    samples = result.samples.model_copy(update={"cut": 0})  # learning to finish within the limit is a gain too
+    return result.model_copy(update={"problems": problems, "samples": samples})

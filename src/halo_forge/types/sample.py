@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from halo_forge.types.episode import Episode
+from halo_forge.types.thinking import THINK, thinks
 from halo_forge.types.usage import HasUsage
 
 
@@ -34,11 +35,17 @@ class FinishReason(StrEnum):
     STOP = "stop"  # the model ended its answer, or reached a stop sequence
     CODE = "code"  # ``--stop-after-code`` ended the answer after its program
     LENGTH = "length"  # the token limit was reached
+    LOOP = "loop"  # halo-forge ended the answer, because it only repeated itself
     CONTEXT = "context"  # the prompt did not fit, so nothing was generated
     FILTERED = "content_filter"  # a hosted server cut or withheld the answer
     ERROR = "error"  # the server returned no answer from the model, so the sample gets no verdict
     REFUSED = "refused"  # a working server kept answering with an error, which the model's own text may have caused
     UNKNOWN = "unknown"  # the file or the server does not say
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether the answer was ended while the model was still writing: at a limit, or in a loop."""
+        return self in (FinishReason.LENGTH, FinishReason.LOOP)
 
 
 class Anomaly(StrEnum):
@@ -46,7 +53,8 @@ class Anomaly(StrEnum):
 
     OTHER_MODEL = "other_model"  # clearly not the model that was named
     PROMPT_CUT = "prompt_cut"  # the server dropped a part of the prompt to fit its context
-    CONTEXT_FULL = "context_full"  # the server's context ended the answer before the token limit did
+    CONTEXT_FULL = "context_full"  # the context ended the answer before the token limit did
+    OUTPUT_CAP = "output_cap"  # the server's cap on output ended the answer before the token limit did
     THOUGHT_ANYWAY = "thought_anyway"  # the model thought although thinking was switched off
     TOKENS_ESTIMATED = "tokens_estimated"  # the stream was closed before the server had sent its token counts
 
@@ -97,6 +105,11 @@ class Sample(HasUsage):
     def key(self) -> SampleKey:
         """The sample's unique key within its run."""
         return (self.problem_id, self.index)
+
+    @property
+    def thinks(self) -> bool:
+        """Whether the model thought before this answer, or instead of one."""
+        return bool(self.reasoning or self.think_tokens) or thinks(self.text) or THINK.end in self.text
 
 
 SampleKey = tuple[str, int]

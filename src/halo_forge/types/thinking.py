@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-_MIN_ADVISED_BUDGET = 8192  # tokens
+THINKING_TOKENS = 32_768  # the default room for thinking, which is what Qwen's model cards ask for
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,8 +112,5 @@ def has_unfinished_thinking(text: str) -> bool:
 
 
 def advised_budget(used_up: int) -> int:
-    """The ``--think-budget`` to suggest after thinking hit a limit of `used_up` tokens.
-
-    The increase is large, because testing a budget takes a whole run.
-    """
-    return max(_MIN_ADVISED_BUDGET, 2 * used_up)
+    """The ``--think-budget`` to suggest after thinking hit a limit of `used_up` tokens."""
+    return max(THINKING_TOKENS, 2 * used_up)

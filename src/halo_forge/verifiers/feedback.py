@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.types import Feedback, FinishReason, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Feedback, Outcome, Problem, Sample, Verdict
 
 MAX_BYTES = 4500  # a message's size in UTF-8 is bounded, so that an engine's context can be sized in advance
 _MAX_ERROR_BYTES, _MAX_CASE_BYTES = 4000, 600  # bytes; the rest is for our own sentences
@@ -40,7 +40,7 @@ def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback 
         outcome = f"Your answer does not define `{function}`."
     parts = (
         outcome,
-        _TOKEN_LIMIT_MESSAGE if sample.finish_reason is FinishReason.LENGTH else "",
+        _TOKEN_LIMIT_MESSAGE if sample.finish_reason.is_cut else "",
         "" if verdict.outcome is Outcome.NO_CODE else _truncate_middle(_RANDOM_PARTS.sub("", errors), _MAX_ERROR_BYTES),
         _ASK_FOR_EDITS if problem.is_tree and function is None else _ASK_FOR_CODE,
     )

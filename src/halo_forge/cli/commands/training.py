@@ -210,9 +210,6 @@ class FullOptions(RaftOptions):
 
     prompts: Annotated[str, options.PROMPTS] = "demo"
     dry_run: options.DryRun = False
-    max_tokens: Annotated[
-        int | None, Option(metavar="N", help="At most N tokens per sample.", show_default="1,024 for demo, else 512")
-    ] = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "results/full-MODEL-SET")] = None
     train_prompts: Annotated[
         str | None,

@@ -16,6 +16,10 @@ separate caches, a pass of the model covers only slots with consecutive numbers,
 `SamplingSettings.reuses_prompts` gives up these three settings for speed, so that texts depend on more than the seed.
 Each conversation then keeps one slot.
 
+llama.cpp allocates its whole cache when it loads a model. So the cache starts with room for short answers, whatever
+the token limit. When answers outgrow it, the model is loaded again with twice the context for each slot, and with fewer
+slots if memory is short. A GPU's slots share their cache, so there a few long answers change nothing.
+
 The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
 first, and would apply top-k 40 and min-p 0.05.
 
@@ -31,8 +35,10 @@ Limits: token ids are not available. A call notices `cancel` only at its next to
 from __future__ import annotations
 
 import itertools
+import logging
 import os
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
@@ -45,9 +51,11 @@ from halo_forge._util.verbose import show_once
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused, convert_errors
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
+    ANSWER_TOKENS,
     LLAMACPP_NAMES,
     LLAMACPP_SAMPLER_ORDER,
     OFF_VALUES,
+    SHORT_LIMIT,
     Capabilities,
     ModelInfo,
     Placement,
@@ -64,7 +72,9 @@ from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
 from halo_forge.models.request_pool import ThreadRequestPool
-from halo_forge.types import JSONObject, PromptStyle, thinking
+from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, thinking
+
+_log = logging.getLogger(__name__)
 
 _CPU_SLOTS, _MAX_GPU_SLOTS = 16, 64  # a slot generates one sample at a time
 _SAMPLES_PER_REQUEST = 4  # without the prompt cache, this many samples share one prefill
@@ -101,7 +111,7 @@ class LlamaCppEngine:
         to the llama.cpp that is bundled with halo-forge.
         """
         self.settings = settings
-        header = read_header(path)
+        self._header = header = read_header(path)
         self._vocabulary = header.vocabulary
         options = LlamaOptions() if options is None else options
         self._template = options.template or header.chat_template or ""
@@ -118,17 +128,19 @@ class LlamaCppEngine:
         # No unified cache for conversations or a fixed context: long sequences slow all slots, and none has a limit.
         if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
             server_options = replace(options, kv_unified=True)
-        slot_bytes = kv_cache.slot_bytes(header, self._context, server_options, on_gpu=bool(gpus))
-        checkpoint_bytes = kv_cache.checkpoint_bytes(header, self._context, server_options)
-        self._slots = options.slots or _choose_slot_count(slot_bytes, checkpoint_bytes, file_size(path), gpus)
-        self._plan = ServerPlan(path, self._context, self._slots, server_options, gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
         self.prompt_choice = self._prompts.choice
         self._style = self.prompt_choice.style
+        # A conversation keeps its slot, and the user's build takes a budget only for a whole answer.
+        self._can_continue = not settings.reuses_prompts and (build.is_pinned or settings.think_budget is None)
+        first_answer = ANSWER_TOKENS if self.prompt_choice.thinking else SHORT_LIMIT
+        first_context = min(self._context, prompting.max_sequence_length(longest_prompt, settings, first_answer))
+        context = first_context if self._can_continue and options.context is None else self._context
+        self._plan = self._with_context(ServerPlan(path, options=server_options, gpus=gpus), context)
         # Whether to keep a token's logits independent of the batch. It is cheap, so non-deterministic models do it too.
         self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
-        self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True)
+        self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True, closes_thinking=True)
         self.info = ModelInfo(
             name=path.stem if name is None else name,
             source=str(path),
@@ -146,6 +158,24 @@ class LlamaCppEngine:
         self._has_checked_tools = False
         self._joins_indentation = False  # see `token_healing.joins_indentation`
 
+    def _with_context(self, plan: ServerPlan, context: int) -> ServerPlan:
+        """`plan` with this context for each slot, and with the slots that then fit."""
+        slot_bytes = kv_cache.slot_bytes(self._header, context, plan.options, on_gpu=bool(plan.gpus))
+        checkpoint_bytes = kv_cache.checkpoint_bytes(self._header, context, plan.options)
+        slots = plan.options.slots or _choose_slot_count(slot_bytes, checkpoint_bytes, file_size(plan.path), plan.gpus)
+        return replace(plan, context=context, slots=slots)
+
+    @property
+    def _slots(self) -> int:
+        return self._plan.slots
+
+    @property
+    def _may_grow(self) -> bool:
+        return self._plan.context < self._context
+
+    def can_continue(self, prompt: Prompt) -> bool:
+        return self._can_continue
+
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return fim.in_vocabulary(texts, {token.decode(errors="replace") for token in self._vocabulary})
 
@@ -160,17 +190,51 @@ class LlamaCppEngine:
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         source = iter(requests)
-        first = next(source, None)
-        if first is None or cancel.is_set():
-            return
-        try:
-            self.load_model(cancel)
-        except Cancelled:
-            return
+        waiting = deque(itertools.islice(source, 1))
+        while waiting and not cancel.is_set():
+            try:
+                self.load_model(cancel)
+            except Cancelled:
+                return
+            yield from self._until_cache_is_full(waiting, source, cancel)
+            if waiting and not cancel.is_set():
+                self._enlarge_cache()
+
+    def _until_cache_is_full(
+        self, waiting: deque[Request], source: Iterator[Request], cancel: threading.Event
+    ) -> Iterator[Reply]:
+        """Answer the `waiting` requests, and then those of `source`. Those that need a larger cache stay waiting."""
         assert self._model is not None
         self._check_template_shows_tools(self._model)
-        groups = itertools.chain.from_iterable(map(self._split_request, itertools.chain([first], source)))
-        yield from ThreadRequestPool(groups, self._slots, cancel, partial(self._answer, self._model)).samples()
+        prompts: dict[tuple[str, int], Prompt] = {}  # of the running samples
+        outgrown: list[Request] = []
+
+        def groups() -> Iterator[Request]:
+            while not outgrown and (request := waiting.popleft() if waiting else next(source, None)) is not None:
+                for group in self._split_request(request):
+                    if outgrown:
+                        waiting.append(Request(group.prompt, group.first_index, group.count))
+                        continue
+                    prompts.update({(group.prompt.id, index): group.prompt for index in group.indices})
+                    yield group
+
+        for reply in ThreadRequestPool(groups(), self._slots, cancel, partial(self._answer, self._model)).samples():
+            prompt = prompts.pop(reply.key, None)
+            lacks_room = reply.finish_reason is FinishReason.CONTEXT or Anomaly.CONTEXT_FULL in (reply.anomalies or ())
+            if prompt is None or not (lacks_room and self._may_grow):
+                yield reply
+            elif self.info.deterministic or not reply.text:  # its text must not depend on when the cache grew
+                outgrown.append(Request(prompt, reply.index))
+            else:
+                outgrown.append(Request(replace(prompt, written=reply), reply.index))
+        waiting.extendleft(outgrown)
+
+    def _enlarge_cache(self) -> None:
+        slots = self._slots
+        self.close()
+        self._plan = self._with_context(self._plan, min(2 * self._plan.context, self._context))
+        if self._slots < slots:
+            _log.warning("long answers fill the memory with %d samples at once; continuing with %d", slots, self._slots)
 
     def close(self) -> None:
         if self._model is not None:
@@ -224,6 +288,7 @@ class LlamaCppEngine:
             snapshots = self._prefix_snapshot, Snapshot(is_reused=request.count > 1)
             return (_CachedRequest(prompt, index, 1, snapshots) for index in request.indices)
         may_end_early = self._client_side_stops(prompt) or prompt.early_end(self._style) is not None
+        may_end_early = may_end_early or self.settings.of(prompt).ends_loops or self._may_grow
         size = min(_SAMPLES_PER_REQUEST, self._slots) if self._build.is_pinned and not may_end_early else 1
         return split_requests([request], lambda: size)
 
@@ -237,7 +302,7 @@ class LlamaCppEngine:
         if not prefix_text and not may_have_several_samples:
             return []
         tokens = fim.encode(text, model.prompt_tokens)
-        if not 1 < len(tokens) < self._context:
+        if not 1 < len(tokens) < self._plan.context:
             return []
         # Tokens are compared, because one may span the end of the prefix. It must stay shorter than ``tokens[:-1]``.
         shared_length = common_prefix_len(model.prompt_tokens(prefix_text), tokens[:-2]) if prefix_text else 0
@@ -247,16 +312,16 @@ class LlamaCppEngine:
     def _client_side_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences that halo-forge applies itself, because llama.cpp would apply them to the thinking too.
 
-        Empty if the model cannot think.
+        Empty if the model cannot think, unless one may start in the part of the answer that is written already.
         """
         has_marks = any(marks.end in self._template for marks in thinking.MARKS)
         may_think = self._style is PromptStyle.CHAT or (has_marks and self.settings.fim_template is None)
-        return prompt.stop(self._style) if may_think else ()
+        return prompt.stop(self._style) if may_think or prompt.written else ()
 
     def _answer(self, model: RunningModel, request: Request, pool: ThreadRequestPool) -> None:
         """Generate the samples of one request, and deliver each to the pool."""
         original = prompt = request.prompt
-        if self._style is PromptStyle.COMPLETION:
+        if self._style is PromptStyle.COMPLETION and prompt.written is None:
             prompt = token_healing.heal_prompt(original, joins=self._joins_indentation)
             request = replace(request, prompt=prompt)
 
@@ -272,7 +337,8 @@ class LlamaCppEngine:
                 pool.deliver(refusal)
             return
         prompt_fields, opening_tag = self._prompt_fields(prompt, text)
-        stream = Stream(request, self._style, deliver_restored, opening_tag, self._client_side_stops(prompt))
+        stops, settings = self._client_side_stops(prompt), self.settings.of(prompt)
+        stream = Stream(request, self._style, deliver_restored, opening_tag, stops, settings, self._may_grow)
         if text.startswith(fim.CODESTRAL_START):
             prompt_fields["prompt"] = fim.encode(text, model.prompt_tokens)
         body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
@@ -294,8 +360,8 @@ class LlamaCppEngine:
         has_client_side_stops = bool(self._client_side_stops(prompt))
         return {
             "n": request.count,
-            "seed": prompt.seed_of(request.first_index),  # choice i gets seed + i
-            "max_tokens": settings.max_total_tokens,
+            "seed": prompt.sent_seed(request.first_index),  # choice i gets seed + i
+            "max_tokens": settings.max_total_tokens - prompt.written_tokens,
             **sampler_fields(settings),
             "repeat_last_n": self._context,  # the window of both penalties; llama.cpp's default is 64 tokens
             "stop": [*(() if has_client_side_stops else prompt.stop(self._style)), *self._turn_ends],
@@ -313,10 +379,12 @@ class LlamaCppEngine:
 
     def _render_prompt(self, model: RunningModel, prompt: Prompt) -> str:
         """The prompt's text. A chat is always rendered here first, so that an error can be blamed on the template."""
+        written = "" if prompt.written is None else prompt.written.text
         if self._style is PromptStyle.COMPLETION:
-            return prompt.text
+            return prompt.text + written
         about = f"problem '{prompt.id}'"
-        return model.render(prompt.message_dicts(), self._prompts.variables, about, prompt.tool_fields())
+        text = model.render(prompt.message_dicts(), self._prompts.variables, about, prompt.tool_fields())
+        return text.removesuffix(thinking.trailing_start_mark(text)) + written if written else text
 
     def _prompt_fields(self, prompt: Prompt, text: str) -> tuple[JSONObject, str]:
         """The request fields for the prompt and the thinking budget, and the opening tag to prepend to the answer."""
@@ -331,6 +399,10 @@ class LlamaCppEngine:
         opening_tag = thinking.trailing_start_mark(text)
         if settings.think_budget is None:  # the usual case: the rendered chat is continued as plain text
             return {"prompt": text}, opening_tag
+        if (written := prompt.written) is not None:
+            open_marks = thinking.marks_of(written.text) if thinking.has_unfinished_thinking(written.text) else None
+            left = max(0, settings.think_budget - prompt.written_tokens)
+            return {"prompt": text, **(_budget_fields(left, open_marks, is_open=True) if open_marks else {})}, ""
         if not self._build.is_pinned:  # the user's build takes a budget only in a chat, for tags that its parser knows
             return {**chat, "thinking_budget_tokens": settings.think_budget}, opening_tag
 
@@ -339,16 +411,19 @@ class LlamaCppEngine:
 
         # llama.cpp can watch for only one pair of tags, so take the pair that the model most likely uses.
         marks = thinking.marks_of(opening_tag) or max(thinking.MARKS, key=evidence_score)
-        budget = {
-            "reasoning_budget_tokens": settings.think_budget,
-            "reasoning_budget_start_tag": library.DUMMY_OPENING_TAG if opening_tag else marks.start,
-            "reasoning_budget_end_tags": [marks.between + marks.end, marks.end],  # llama.cpp forces the first
-            "reasoning_budget_message": "",
-        }
         if marks is thinking.THINK and self._parser_keeps_think_tag:
-            budget["reasoning_budget_start_tag"] = marks.start
-            return {**chat, **budget}, ""
-        return {"prompt": text, **budget}, opening_tag
+            return {**chat, **_budget_fields(settings.think_budget, marks, is_open=False)}, ""
+        return {"prompt": text, **_budget_fields(settings.think_budget, marks, is_open=bool(opening_tag))}, opening_tag
+
+
+def _budget_fields(tokens: int, marks: thinking.Marks, *, is_open: bool) -> JSONObject:
+    """The fields that close the thinking after `tokens`. It `is_open` if the prompt has its opening tag."""
+    return {
+        "reasoning_budget_tokens": tokens,
+        "reasoning_budget_start_tag": library.DUMMY_OPENING_TAG if is_open else marks.start,
+        "reasoning_budget_end_tags": [marks.between + marks.end, marks.end],  # llama.cpp forces the first
+        "reasoning_budget_message": "",
+    }
 
 
 def _generate(

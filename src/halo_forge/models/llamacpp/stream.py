@@ -8,6 +8,8 @@ from typing import Any
 
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
+from halo_forge.models.answer_watch import AnswerWatch
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.remote.failures import reports_broken_call, reports_server_fault
 from halo_forge.models.remote.token_counts import read_timings
@@ -17,6 +19,7 @@ from halo_forge.types import FinishReason, PromptStyle, thinking
 from halo_forge.types.usage import Usage
 
 _CONTEXT_OVERFLOW_ERROR = "exceed_context_size_error"
+_SHARED_CACHE_FULL = "context size has been exceeded"  # llama.cpp then aborts all requests
 
 
 @dataclass(slots=True)
@@ -25,8 +28,9 @@ class Stream:
 
     Attributes:
         opening_tag: the thinking tag with which the chat template ended the prompt, if any. Each text starts with it.
-        stops: stop sequences that llama.cpp was not given. If there are any, or with ``--stop-after-code``, the request
-            must be for one sample, and must set ``timings_per_token``.
+        stops: stop sequences that llama.cpp was not given.
+        settings: those of the prompt.
+        may_grow: whether the engine can enlarge its cache. If a shared one is full, the answer is delivered as cut.
         missing: number of samples that are not delivered yet.
     """
 
@@ -35,7 +39,11 @@ class Stream:
     deliver: Callable[[Reply], None]
     opening_tag: str = ""
     stops: tuple[str, ...] = ()
+    settings: SamplingSettings = field(default_factory=SamplingSettings)
+    may_grow: bool = False
     missing: int = field(init=False)
+    _watch: AnswerWatch = field(default_factory=AnswerWatch)
+    _has_reasoning: bool = False  # with tools, llama.cpp sends the thinking apart
     _pieces: list[list[str]] = field(init=False)
     _last_end: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # (index, reason); its usage comes next
     _calls: CallReader = field(default_factory=CallReader)  # a request with tools is for one sample
@@ -45,6 +53,9 @@ class Stream:
     def __post_init__(self) -> None:
         self.missing = self.request.count
         self._pieces = [[] for _ in range(self.request.count)]
+        if (written := self.request.prompt.written) is not None:
+            self._pieces[0].append(written.text)
+            self._watch.add(written.text)
 
     def receive(self, chunk: dict[str, Any]) -> None:
         if not self.missing:
@@ -62,11 +73,11 @@ class Stream:
             if text:
                 has_opening = pieces or ("delta" in choice and thinking.thinks(text))  # some chat parsers add the tag
                 pieces.append(text if has_opening else self.opening_tag + text)
-                if (early_end := self._early_end(pieces)) is not None:
-                    cut_text, cut_reason = early_end
-                    counts = read_timings(chunk["timings"])
-                    self._finish(offset, cut_reason, Usage(counts.prompt, counts.completion), cut_text)
-                    return
+            thought = (choice.get("delta") or {}).get(REASONING_CONTENT)
+            if self.ends_early and (text or thought) and (end := self._early_end(thought)) is not None:
+                counts = read_timings(self._timings)
+                self._finish(offset, end[1], Usage(counts.prompt, counts.completion), end[0])
+                return
             if reason := choice.get("finish_reason"):
                 self._last_end = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
@@ -80,6 +91,9 @@ class Stream:
         if error.get("type") == _CONTEXT_OVERFLOW_ERROR:
             for offset in range(self.request.count):
                 self._finish(offset, FinishReason.CONTEXT, Usage(error.get("n_prompt_tokens"), completion=0))
+        elif self.may_grow and _SHARED_CACHE_FULL in message.lower():
+            counts = read_timings(self._timings)
+            self._finish(0, FinishReason.LENGTH, Usage(counts.prompt, counts.completion or 0))
         elif prompt.tools and reports_broken_call(message):
             self._finish_unparsed()
         elif self.request.count == 1 and _is_caused_by_model_text(message, prompt):
@@ -90,10 +104,34 @@ class Stream:
 
     @property
     def ends_early(self) -> bool:
-        """Whether the answer may end before llama.cpp ends it, so that the request has to be aborted."""
-        return bool(self.stops) or self.request.prompt.early_end(self.style) is not None
+        """Whether the answer may end before llama.cpp ends it, so that the request has to be aborted.
 
-    def _early_end(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
+        Such a request must be for one sample, and must set ``timings_per_token``.
+        """
+        has_own_end = self.request.prompt.early_end(self.style) is not None
+        return bool(self.stops) or has_own_end or self.settings.ends_loops or self.may_grow
+
+    @property
+    def _limit(self) -> int:
+        return min(
+            self.settings.max_total_tokens, self.settings.token_limit(thinks=self._watch.thinks or self._has_reasoning)
+        )
+
+    def _early_end(self, thought: str | None) -> tuple[str, FinishReason] | None:
+        """The answer's text and why it ends, if it ends with its latest piece, or with the piece `thought`."""
+        (pieces,) = self._pieces
+        self._has_reasoning |= bool(thought)
+        self._watch.add(thought or pieces[-1])
+        if not (thought or self._watch.is_thinking) and (end := self._end_of_code(pieces)) is not None:
+            return end
+        if self.settings.ends_loops and self._watch.loops(may_be_thinking=bool(thought)):
+            return "".join(pieces), FinishReason.LOOP
+        tokens = self.request.prompt.written_tokens + self._timings.get("predicted_n", 0)
+        if self._limit <= tokens < self.settings.max_total_tokens:  # llama.cpp has the limit of an answer that thinks
+            return "".join(pieces), FinishReason.LENGTH
+        return None
+
+    def _end_of_code(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
         """The answer's text and why it ends, if its last piece completed a stop sequence or its program."""
         if self.stops and (cut := self._text_before_stop(pieces)) is not None:
             return cut, FinishReason.STOP
@@ -122,25 +160,37 @@ class Stream:
         calls, broken_call = self._calls.finish()
         echo = self._echo.finish(text="", thinking="")
         reasoning = echo.get(REASONING_CONTENT) or None  # with tools, llama.cpp takes it out of the text
-        if reasoning is None:
+        if prompt.written is not None:
+            usage = _whole_usage(prompt.written, pieces, usage.completion or 0)
+            reason = FinishReason.LENGTH if reason is FinishReason.CONTEXT else reason
+        elif reasoning is None:
             usage = replace(usage, thinking=prompting.think_tokens(pieces, usage.completion or 0))
         self.missing -= 1
-        self.deliver(
-            Reply(
-                prompt.id,
-                index,
-                "".join(pieces) if cut is None else cut,
-                self.style,
-                reason,
-                seed=prompt.seed_of(index),
-                reasoning=reasoning,
-                tool_calls=calls,
-                broken_call=broken_call,
-                broken_call_text=broken_call and self._calls.as_text(),
-                echo=echo or None,
-                **usage.fields(),
-            )
+        reply = Reply(
+            prompt.id,
+            index,
+            "".join(pieces) if cut is None else cut,
+            self.style,
+            reason,
+            seed=prompt.seed_of(index),
+            reasoning=reasoning,
+            tool_calls=calls,
+            broken_call=broken_call,
+            broken_call_text=broken_call and self._calls.as_text(),
+            echo=echo or None,
+            **usage.fields(),
         )
+
+        self.deliver(prompting.with_full_context(reply, self._limit))
+
+
+def _whole_usage(written: Reply, pieces: list[str], new_tokens: int) -> Usage:
+    """The counts of a continued answer, whose first piece is the text of `written`."""
+    earlier_tokens, thought = written.n_tokens or 0, written.think_tokens
+    if thinking.has_unfinished_thinking(written.text):
+        thinking_pieces = prompting.think_tokens(pieces, new_tokens + 1)
+        thought = None if thinking_pieces is None else earlier_tokens + thinking_pieces - 1
+    return Usage(written.prompt_tokens, earlier_tokens + new_tokens, thought)
 
 
 def _is_caused_by_model_text(message: str, prompt: Prompt) -> bool:

@@ -28,6 +28,7 @@ from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.transformers.load import context_of, read_config, read_prompt_tokenizer, usable_memory
 
 _MAX_SLOTS, _MAX_SLOTS_WITHOUT_AVX512 = 128, 64
+_TYPICAL_LENGTH = 1024  # tokens of a prompt with its answer. Longer ones leave some slots empty
 _KV_FRACTION = 0.2  # of the machine's memory, for the keys and values of all slots
 
 
@@ -72,7 +73,7 @@ class OpenVinoEngine(DecoderEngine):
         max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
 
         def load_decoder() -> _OpenVinoDecoder:
-            return _OpenVinoDecoder(Graph(export_once()), max_length, slots)
+            return _OpenVinoDecoder(Graph(export_once()), min(max_length, _TYPICAL_LENGTH), slots)
 
         super().__init__(info, tokenizer, context_of(config), load_decoder)
 
@@ -80,7 +81,7 @@ class OpenVinoEngine(DecoderEngine):
 @dataclass(slots=True)
 class _OpenVinoDecoder:
     _graph: Graph
-    _max_length: int  # tokens of the longest sequence
+    _length: int  # tokens of a sequence, by which the slots are counted
     _slot_count: int | None  # number of slots; `None` means as many as are fast and fit into memory
     _slots: PagedSlots | None = None
 
@@ -90,7 +91,7 @@ class _OpenVinoDecoder:
     def slots(self, prompt: PrefilledBlocks) -> PagedSlots:
         if self._slots is not None:  # from an earlier call of `reply`
             self._slots.release()
-        memory_limit = int(_KV_FRACTION * usable_memory("cpu") / (self._graph.bytes_per_token * self._max_length))
+        memory_limit = self._max_tokens // self._length
         return self._new_slots(min(max_slots(), max(1, memory_limit)) if self._slot_count is None else self._slot_count)
 
     def fewer_slots(self, count: int) -> PagedSlots:
@@ -98,9 +99,13 @@ class _OpenVinoDecoder:
         self._graph.empty()
         return self._new_slots(count)
 
+    @property
+    def _max_tokens(self) -> int:
+        return int(_KV_FRACTION * usable_memory("cpu") / self._graph.bytes_per_token)
+
     def _new_slots(self, count: int) -> PagedSlots:
-        self._graph.reserve(count + 1, self._max_length)  # the extra sequence holds the prefilled prompt
-        self._slots = PagedSlots(self._graph, count)
+        self._graph.reserve(count + 1, self._length)  # the extra sequence holds the prefilled prompt
+        self._slots = PagedSlots(self._graph, count, self._max_tokens)
         return self._slots
 
     def close(self) -> None:

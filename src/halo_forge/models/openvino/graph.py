@@ -10,6 +10,8 @@ version is pinned. The operation's inputs are listed below, in their order.
 from __future__ import annotations
 
 import json
+import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import accumulate
 from pathlib import Path
@@ -164,14 +166,24 @@ class Graph:
 class PagedSlots:
     """The `halo_forge.models.generation_loop.Slots` of an OpenVINO graph: each slot has a table of cache blocks."""
 
-    def __init__(self, graph: Graph, count: int) -> None:
+    def __init__(self, graph: Graph, count: int, max_tokens: float = math.inf) -> None:
+        self._max_tokens = max_tokens
         self.count = count
         self._graph = graph
         self._tables: list[list[int]] = [[] for _ in range(count)]
         self._padding_table = graph.extended_table([], 1)
 
+    def can_hold(self, lengths: Sequence[int]) -> bool:
+        return sum(lengths) <= self._max_tokens
+
+    def _release_from(self, row: int) -> None:
+        for table in self._tables[row:]:
+            self._graph.release(table)
+            table.clear()
+
     def place(self, row: int, prompt: PrefilledBlocks, tokens: int) -> None:
-        self._tables[row] = self._graph.extended_table(self._tables[row], tokens)
+        self._release_from(row)
+        self._tables[row] = self._graph.extended_table([], tokens)
         self._graph.copy(prompt.table[: self._graph.blocks_for(prompt.tokens)], self._tables[row])
 
     def move(self, source: int, target: int) -> None:
@@ -179,11 +191,14 @@ class PagedSlots:
 
     def release(self) -> None:
         """Return all blocks to the pool. The slots cannot be used afterwards."""
-        for table in (*self._tables, self._padding_table):
-            self._graph.release(table)
+        self._release_from(0)
+        self._graph.release(self._padding_table)
 
     def step(self, tokens: list[int], positions: list[int]) -> Any:
         active_rows = len(tokens)
+        self._release_from(active_rows)
+        for row, position in enumerate(positions):
+            self._tables[row] = self._graph.extended_table(self._tables[row], position + 1)
         padding = min(-active_rows % ROWS, self.count - active_rows)  # up to the next multiple of `ROWS`
         tables = self._tables[:active_rows] + [self._padding_table] * padding
         logits = self._graph.run(tokens + [0] * padding, positions + [0] * padding, tables)

@@ -172,10 +172,12 @@ def delta_of(event: JSONObject) -> JSONObject:
     if kind == "content_block_delta":  # Anthropic's Messages API; the delta has the field ``text`` or ``thinking``
         return as_object(delta)
     if event.get("done") is False:  # Ollama's native API
-        return as_object(event.get("message"))
+        return as_object(event.get("message")) or {"text": event.get("response")}
     choices = event.get("choices")
     choice = as_object(choices[0]) if isinstance(choices, list) and choices else {}
-    return {} if choice.get("finish_reason") else as_object(choice.get("delta"))  # a finished stream is read to its end
+    if choice.get("finish_reason"):  # a finished stream is read to its end
+        return {}
+    return {"text": choice["text"]} if choice.get("text") else as_object(choice.get("delta"))
 
 
 def _split_content(content: object) -> tuple[str, str]:

@@ -9,7 +9,7 @@ import logging
 import re
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
 from halo_forge.models.remote.model_names import is_other_model
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.server_kinds import LLAMACPP, OTHER, ServedModel
@@ -65,6 +65,7 @@ class AnswerChecks:
             Anomaly.OTHER_MODEL: name is not None and self._is_other_model(name),
             Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
+            Anomaly.OUTPUT_CAP: self._is_capped(choice, max_tokens) and not self._is_context_full(choice, max_tokens),
             Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
             Anomaly.TOKENS_ESTIMATED: choice.is_estimated,
         }
@@ -96,6 +97,11 @@ class AnswerChecks:
             return False
         is_at_end = choice.usage.prompt + choice.usage.completion >= self.context - _SLACK_TOKENS
         return choice.finish is FinishReason.LENGTH and choice.usage.completion < max_tokens and is_at_end
+
+    def _is_capped(self, choice: Choice, max_tokens: int) -> bool:
+        """Whether the server cut an answer before the token limit. Some lower a high limit without saying so."""
+        is_early = SHORT_LIMIT <= (choice.usage.completion or 0) < max_tokens - _SLACK_TOKENS
+        return choice.finish is FinishReason.LENGTH and is_early and not choice.was_closed
 
     def _thought_anyway(self, choice: Choice) -> bool:
         """Whether the model thought despite ``--thinking off``. Raises `ModelError` if it has not obeyed that yet."""

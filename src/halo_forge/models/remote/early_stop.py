@@ -1,9 +1,11 @@
-"""Ends a server's answer after its program, by closing the stream (``--stop-after-code``).
+"""Ends a server's answer by closing its stream: in a loop, or after its program (``--stop-after-code``).
+
+A server gets the token limit of an answer that thinks. An answer without thinking is also ended here, at its own limit.
 
 A code block in the thinking must not end the answer. But if the chat template itself writes ``<think>``, the answer
 looks like normal text until ``</think>`` arrives. So until we know whether the template does that, answers are read
-whole and cut afterwards. The streams of a service that hides the thinking are never closed, because only their last
-event counts the hidden tokens.
+whole and cut afterwards. The streams of a service that hides the thinking are closed only in a loop, because only
+their last event counts the hidden tokens.
 
 Limits: a server that is not told of the closed connection, such as one behind a proxy, keeps generating.
 """
@@ -14,7 +16,10 @@ import math
 from dataclasses import replace
 
 from halo_forge.models import prompting
+from halo_forge.models.answer_watch import AnswerWatch
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt
+from halo_forge.models.remote.api_readers import PartialAnswer
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.server_kinds import OLLAMA, ServedModel
 from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
@@ -25,33 +30,38 @@ class EarlyStop:
 
     def __init__(self, model: ServedModel, template_variables: JSONObject) -> None:
         self._opens_thinking: bool | None = None  # whether a text starts inside the thinking; `None` if not known yet
-        self._hides_thinking = False
+        self.hides_thinking = False
         if model.kind is OLLAMA:  # it sends the thinking in a field of its own
             self._opens_thinking = False
         elif model.template is not None and (question := model.template.question(template_variables)) is not None:
             self._opens_thinking = bool(thinking.trailing_start_mark(question))
         self._tokens_per_byte = 1 / 3  # a guess, until the server has counted the tokens of a prompt
 
-    def ends_here(self, prompt: Prompt, pieces: list[str], has_reasoning: bool) -> bool:
+    @property
+    def may_open_thinking(self) -> bool:
+        """Whether a text without any tag may be thinking."""
+        return self._opens_thinking is not False
+
+    def ends_program(self, prompt: Prompt, pieces: list[str], has_reasoning: bool) -> bool:
         """Whether the last of the streamed `pieces` has completed the program."""
-        if self._hides_thinking or not prompting.may_end_code(pieces):
+        if prompt.program_end is None or not prompting.may_end_code(pieces):
             return False
         return self._cut(prompt, "".join(pieces), has_reasoning) is not None
 
-    def truncate(self, prompt: Prompt, choice: Choice) -> Choice:
+    def truncate(self, prompt: Prompt, style: PromptStyle, choice: Choice) -> Choice:
         """An answer without the text after its program, whether its stream was closed or read whole."""
-        if choice.finish is not FinishReason.CODE:
+        if not choice.was_closed:
             self._learn_from_answer(prompt, choice)
         elif choice.usage.prompt is None:  # the stream was closed before the server sent its counts
             estimate = math.ceil(_prompt_bytes(prompt) * self._tokens_per_byte)
             choice = replace(choice, usage=replace(choice.usage, prompt=estimate), is_estimated=True)
-        cut_text = self._cut(prompt, choice.text, bool(choice.reasoning))
+        cut_text = self._cut(prompt, choice.text, bool(choice.reasoning)) if style is PromptStyle.CHAT else None
         return choice if cut_text is None else replace(choice, text=cut_text, finish=FinishReason.CODE)
 
     def _cut(self, prompt: Prompt, text: str, has_reasoning: bool) -> str | None:
         program_end = prompt.program_end_for(PromptStyle.CHAT)
         shows_thinking = has_reasoning or thinking.thinks(text) or thinking.THINK.end in text
-        may_be_inside_thinking = not shows_thinking and self._opens_thinking is not False
+        may_be_inside_thinking = not shows_thinking and self.may_open_thinking
         if program_end is None or may_be_inside_thinking:
             return None
         return program_end.cut(text)
@@ -60,12 +70,44 @@ class EarlyStop:
         has_tags = thinking.thinks(choice.text)
         if not has_tags and thinking.THINK.end in choice.text:
             self._opens_thinking = True
-        elif self._opens_thinking is None and choice.finish is FinishReason.STOP:
+        elif self._opens_thinking is None and choice.finish is FinishReason.STOP and prompt.written is None:
             self._opens_thinking = False
         if choice.usage.thinking and len(choice.reasoning or "") < choice.usage.thinking and not has_tags:
-            self._hides_thinking = True  # fewer characters than thinking tokens: at most a summary is shown
-        if choice.usage.prompt:
+            self.hides_thinking = True  # fewer characters than thinking tokens: at most a summary is shown
+        if choice.usage.prompt and prompt.written is None:
             self._tokens_per_byte = choice.usage.prompt / max(1, _prompt_bytes(prompt))
+
+
+class StreamWatch:
+    """Follows the stream of one answer. `settings` are those of its prompt."""
+
+    def __init__(self, stop: EarlyStop, prompt: Prompt, style: PromptStyle, settings: SamplingSettings) -> None:
+        self._stop, self._prompt, self._settings = stop, prompt, settings
+        self._is_chat = style is PromptStyle.CHAT
+        self._watch = AnswerWatch()
+        self._has_reasoning = False
+        self._text_events = 0  # each has at least one token
+
+    def ends_here(self, answer: PartialAnswer) -> FinishReason | None:
+        """Why the answer ends with its latest piece; ``None`` if it continues."""
+        stop, watch, settings = self._stop, self._watch, self._settings
+        thought, text = answer.reasoning[-1], answer.text[-1]
+        watch.add(thought + text)
+        self._has_reasoning |= bool(thought)
+        self._text_events += bool(text)
+
+        has_thought = self._has_reasoning or watch.thinks or watch.has_closed_thinking
+        may_be_thinking = (
+            not text or watch.is_thinking or (self._is_chat and stop.may_open_thinking and not has_thought)
+        )
+        if settings.ends_loops and watch.loops(may_be_thinking=may_be_thinking):
+            return FinishReason.LOOP
+        if may_be_thinking or stop.hides_thinking or not self._is_chat:
+            return None
+        if stop.ends_program(self._prompt, answer.text, self._has_reasoning):
+            return FinishReason.CODE
+        is_at_limit = settings.token_limit(thinks=has_thought) <= self._text_events < settings.max_total_tokens
+        return FinishReason.LENGTH if is_at_limit else None
 
 
 def _prompt_bytes(prompt: Prompt) -> int:

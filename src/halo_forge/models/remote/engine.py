@@ -35,6 +35,7 @@ from halo_forge.models.prompting import style_of
 from halo_forge.models.remote import servers
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.affinity import SlotAffinity
+from halo_forge.models.remote.continuation import Continuation
 from halo_forge.models.remote.fingerprint import take_fingerprint
 from halo_forge.models.remote.http import RetryPolicy, ServerClient
 from halo_forge.models.remote.prompts import find_prompts, known_tokens
@@ -86,6 +87,8 @@ class OpenAIEngine:
         style = style_of(settings, PromptStyle.CHAT)
         answer_tokens = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:
+            if settings.think_room is not None:  # few answers use it, and a server that hangs has to be noticed
+                answer_tokens = max(settings.max_tokens, answer_tokens - settings.think_room)
             retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer_tokens)
             retry = replace(retry, max_outage_s=_FAILOVER_OUTAGE_S) if has_others else retry
 
@@ -110,6 +113,7 @@ class OpenAIEngine:
         self._client = ServerClient(address, key, retry)
         self._client.root = model.root or self._client.root
         self._requester = Requester(self._client, request_format, self.settings, chosen or {}, self._concurrency)
+        self._continuation = Continuation(self._requester)
         self.info = ModelInfo(
             # llama-server names a model by its path
             name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
@@ -129,7 +133,7 @@ class OpenAIEngine:
         groups = affinity or chain.from_iterable(
             split_requests([request], partial(self._group_size, request.prompt)) for request in requests
         )
-        pool = AsyncRequestPool(groups, self._concurrency, cancel, self._loop, self._requester.answer)
+        pool = AsyncRequestPool(groups, self._concurrency, cancel, self._loop, self._continuation.answer)
         with closing(pool.samples()) as samples:
             for sample in samples:
                 if affinity is not None:
@@ -147,6 +151,9 @@ class OpenAIEngine:
 
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
         return self._loop.start(known_tokens(self._client, self._requester.format.model, texts)).result()
+
+    def can_continue(self, prompt: Prompt) -> bool:
+        return self._dry_run or self._loop.start(self._continuation.is_possible(prompt)).result()
 
     def fingerprint(self) -> JSONObject:
         coroutine = take_fingerprint(self._client, self._requester.format.model, may_generate=not self._dry_run)
@@ -169,12 +176,13 @@ class OpenAIEngine:
             polls=True,
             tells_context_later=self._requester.needs_context,
             is_hosted=self._is_hosted,
+            closes_thinking=self._requester.format.model.kind.think_budget is not None,
         )
 
     def _group_size(self, prompt: Prompt) -> int:
         settings = self.settings.of(prompt)
         may_be_greedy = settings.temperature < _GREEDY_TEMPERATURE or "temperature" in (settings.left_to_server or ())
-        may_end_early = prompt.program_end is not None  # closing a stream ends all its samples
+        may_end_early = prompt.program_end is not None or settings.ends_loops  # closing a stream ends all its samples
         return 1 if may_be_greedy or may_end_early else min(self._requester.format.max_samples, self._concurrency)
 
     def _hold_until_thinking_verified(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:

@@ -24,6 +24,7 @@ _MAX_PAGE_BYTES = 10_000  # how much of a non-JSON reply, such as an HTML error 
 _HTML_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)
 _RETRIED_STATUSES = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
 _NO_QUOTA_CODE = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
+_ABOVE_RATE_LIMIT = "Request too large for"  # another one: OpenAI counts the token limit against the tokens per minute
 _RATE_LIMIT_CODES = ("rate_limit_exceeded", "rate_limit_error", "too_many_requests")  # in a reply with HTTP status 200
 _REPETITION_ERROR = "token repeat limit reached"  # Ollama
 _CONTEXT_ERROR = re.compile(
@@ -211,7 +212,7 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
     may_be_temporary = (status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
     waiting_is_useless = rejected.code == _NO_QUOTA_CODE or rejected.is_about_context or rejected.is_about_tool_call
-    if not may_be_temporary or waiting_is_useless:
+    if not may_be_temporary or waiting_is_useless or _ABOVE_RATE_LIMIT in message:
         return rejected
     busy = status == httpx.codes.TOO_MANY_REQUESTS
     error_type = AnswerFailed if response.is_success and not busy else TransientError

@@ -74,7 +74,9 @@ class RetryPolicy:
 class Reader(Protocol[T_co]):
     """Parses one reply of a server. Both methods raise `TransientError` if the reply is broken."""
 
-    is_done: bool  # whether the stream can be closed before its end
+    @property
+    def is_done(self) -> bool:
+        """Whether the stream can be closed before its end."""
 
     def feed(self, event: JSONObject) -> None:
         """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""

@@ -18,7 +18,7 @@ from functools import partial
 
 from halo_forge.errors import EngineError, ModelError, first_line
 from halo_forge.models.base import Capabilities, split_requests
-from halo_forge.models.messages import NOTHING_YET, Reply, Request
+from halo_forge.models.messages import NOTHING_YET, Prompt, Reply, Request
 from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.engine import OpenAIEngine
@@ -59,6 +59,9 @@ class LoadBalancer:
 
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
         return self._engines[0].known_tokens(texts)
+
+    def can_continue(self, prompt: Prompt) -> bool:
+        return self._engines[0].can_continue(prompt)
 
     def fingerprint(self) -> JSONObject:
         """The first server's fingerprint. Raises `ModelError` if another server has other weights."""

@@ -27,7 +27,7 @@ from halo_forge.models.remote.failures import AnswerFailed, EmptyAnswer, one_lin
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, JSONObject
-from halo_forge.types.thinking import THINK, thinks
+from halo_forge.types.thinking import THINK, has_unfinished_thinking, thinks
 from halo_forge.types.usage import Usage
 
 _TOOL_CALL_REASONS = ("tool_calls", "tool_use", "function_call", *BROKEN_CALLS)
@@ -66,6 +66,7 @@ class Choice:
     broken_call_text: str | None = None
     echo: JSONObject | None = None
     is_estimated: bool = False  # whether `usage` is our estimate, because the server sent no counts
+    was_closed: bool = False  # whether we ended the answer, by closing its stream
 
 
 @dataclass(slots=True)
@@ -81,24 +82,27 @@ class ReplyReader:
     is_chat: bool
     is_ollama: bool = False
     has_tools: bool = False
-    # gets the text pieces so far and whether there is reasoning. True ends the stream
-    ends_here: Callable[[list[str], bool], bool] | None = None
-    is_done: bool = False
+    ends_here: Callable[[PartialAnswer], FinishReason | None] | None = None  # a reason closes the stream
+    _early_end: FinishReason | None = None
     _received: PartialReply = field(default_factory=PartialReply)
     _deltas: PartialAnswer = field(default_factory=PartialAnswer)  # the deltas so far, for `ends_here`
     _timings: object = None  # llama-server's counts so far
+
+    @property
+    def is_done(self) -> bool:
+        return self._early_end is not None
 
     def feed(self, event: JSONObject) -> None:
         if self.ends_here is not None and (delta := delta_of(event)):
             self._deltas.add(delta)
             self._timings = event.get("timings")
-            self.is_done = self.ends_here(self._deltas.text, any(self._deltas.reasoning))
+            self._early_end = self.ends_here(self._deltas)
         read_event(self._received, event, self.max_tokens)
 
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
-        if self.is_done:
-            return [self._early_stop_choice()]
+        if self._early_end is not None:
+            return [self._early_stop_choice(self._early_end)]
         if self._received.message is not None:
             finish_message(self._received, self._received.message)
         usage = read_usage(self._received.usage)
@@ -114,7 +118,7 @@ class ReplyReader:
             raise AnswerFailed("the stream ended before the answer did")
         return [self._build_choice(answer, usage) for answer in answers[: self.count]]
 
-    def _early_stop_choice(self) -> Choice:
+    def _early_stop_choice(self, reason: FinishReason) -> Choice:
         """The answer of a stream that was closed. Its tokens are estimated unless the server has counted them."""
         ids = self._received.answers[0].token_ids
         answer = replace(self._deltas, token_ids=ids, reason="stop")
@@ -125,7 +129,7 @@ class ReplyReader:
             min_tokens = len("".join(answer.reasoning + answer.text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
             event_count = len(answer.text)
             usage = replace(usage, completion=max(event_count, min_tokens) if ids is None else len(ids))
-        return replace(self._build_choice(answer, usage), finish=FinishReason.CODE, is_estimated=is_estimated)
+        return replace(self._build_choice(answer, usage), finish=reason, is_estimated=is_estimated, was_closed=True)
 
     def _build_choice(self, answer: PartialAnswer, usage: Usage) -> Choice:
         finish = _parse_finish_reason(answer.reason)
@@ -139,6 +143,9 @@ class ReplyReader:
             broken_call = UNPARSED_CALL  # the finish reason announces a call, but none arrived
         if answer.reason is None and self.is_chat and not calls:
             finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
+        is_unfinished = text.count("```") % 2 or not text.strip() or has_unfinished_thinking(text)
+        if finish is FinishReason.STOP and (usage.completion or 0) >= self.max_tokens and is_unfinished and not calls:
+            finish = FinishReason.LENGTH  # some gateways say "stop" for every answer
 
         choice = Choice(
             text,

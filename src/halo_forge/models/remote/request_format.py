@@ -13,8 +13,8 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
 
 from halo_forge.models import prompting
-from halo_forge.models.base import SamplingSettings
-from halo_forge.models.messages import Prompt, Request
+from halo_forge.models.base import ANSWER_TOKENS, SamplingSettings
+from halo_forge.models.messages import Prompt, Request, without_none
 from halo_forge.models.remote.earlier_replies import EchoRules
 from halo_forge.models.remote.failures import RequestRejected, count_in
 from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields, optional_fields
@@ -48,6 +48,7 @@ class RequestFormat:
     thinking_field: ThinkingField = ThinkingField.PLAIN
     echo: EchoRules = field(default_factory=EchoRules)  # how the model's earlier thinking is sent back
     may_fall_back: bool = False  # whether chat completions are used if the server does not have `api`
+    ollama_context: int | None = None  # the context to ask Ollama for, if its own is too short
 
     @classmethod
     def of(cls, model: ServedModel, style: PromptStyle, api: Api | None = None) -> RequestFormat:
@@ -99,14 +100,18 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
     """The JSON body to send to the server for `request`."""
     prompt = request.prompt
     settings = settings.of(prompt)
+    if settings.think_budget is not None and prompt.written is not None:
+        settings = replace(settings, think_budget=max(1, settings.think_budget - prompt.written_tokens))
+    if settings.think_room is not None and ANSWER_TOKENS <= max_tokens < settings.max_total_tokens:
+        # The server has a lower cap. Anthropic's budget for thinking has to leave room for the answer within it.
+        settings = replace(settings, think_room=max(max_tokens // 2, max_tokens - settings.max_tokens))
     values = {
         "max_tokens": max_tokens,
         "temperature": settings.temperature,
         "top_p": settings.top_p,
-        "seed": prompt.seed_of(request.first_index),
+        "seed": prompt.sent_seed(request.first_index),
     }
-    # A value that the prompt sets itself is sent even if the run leaves that setting to the server.
-    left_to_server = {name for name in settings.left_to_server or () if getattr(prompt.sampling, name, None) is None}
+    left_to_server = settings.left_to_server or ()
     sampling: JSONObject = {
         fmt.names[name]: values[name] for name in values if name in fmt.names and name not in left_to_server
     }
@@ -116,6 +121,7 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
         sampling["n"] = request.count
     optional = fmt.optional_fields(settings)
     if fmt.api.is_ollama_native:  # by default, Ollama cuts what does not fit its context
+        sampling |= without_none(num_ctx=fmt.ollama_context)
         sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
     body = {"model": fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
     # The caller lowers `max_tokens` to test whether a prompt fits. Anthropic would then refuse a thinking budget that
@@ -142,7 +148,7 @@ def _prompt_fields(prompt: Prompt, fmt: RequestFormat) -> JSONObject:
     fields = chat.request_fields(
         prompt, is_ollama_native=fmt.api.is_ollama_native, fills_reasoning=fmt.echo.fills_reasoning
     )
-    prefill_fields = fmt.model.kind.prefill_fields if prompt.answer_start else None
+    prefill_fields = fmt.model.kind.prefill_fields if prompt.answer_start or prompt.written else None
     return {**fields, **(prefill_fields or {})}
 
 

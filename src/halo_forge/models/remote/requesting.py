@@ -16,13 +16,15 @@ from pathlib import PurePath
 
 from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models import prompting, token_healing
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.remote import servers
 from halo_forge.models.remote.checks import AnswerChecks
-from halo_forge.models.remote.early_stop import EarlyStop
+from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import EmptyAnswer, NoAnswer, RequestRejected, TransientError
 from halo_forge.models.remote.http import ServerClient
+from halo_forge.models.remote.ollama_context import longer_context
+from halo_forge.models.remote.output_cap import OutputCap
 from halo_forge.models.remote.refusals import RefusalTest, Refused
 from halo_forge.models.remote.reply import Choice, ReplyReader
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, request_body, without_rejected
@@ -67,12 +69,14 @@ class Requester:
         self.moderated_ids: set[str] = set()
         self.rejection_error: ModelError | None = None
         self._client = client
-        self._settings = settings
+        self.settings = settings
         self._user_options = user_options
         self._accepted_echo_fields: set[str] = set()
         self.checks = AnswerChecks(fmt.model, settings, client.base)
         self._throttle = Throttle(concurrency)
         self.needs_context = fmt.model.kind is OLLAMA
+        self._cap = OutputCap(client.base)
+        self._is_prepared, self._preparation_lock = False, asyncio.Lock()
         self._joins_indentation: bool | None = None
         self._tokenizer_test_lock = asyncio.Lock()
         self._early_stop = EarlyStop(fmt.model, {**fmt.model.template_defaults, **settings.template_arguments})
@@ -84,6 +88,7 @@ class Requester:
             ModelError: the server refuses something that the user has to change.
             EngineError: the server is down.
         """
+        await self._prepare()
         try:
             fmt, choices = await self._send_until_answered(request)
         except NoAnswer as error:
@@ -97,6 +102,31 @@ class Requester:
         sent = self._with_token_healing(request, fmt)
         replies = (self._reply(sent, offset, choice, fmt) for offset, choice in enumerate(choices))
         return [token_healing.restore_reply(reply, request.prompt, sent.prompt) for reply in replies]
+
+    async def ask_once(self, prompt: Prompt, max_tokens: int) -> Choice | None:
+        """A short answer that tests the server; ``None`` if the server does not give one."""
+        await self._prepare()
+        request, fmt = Request(prompt), self.format
+        try:
+            (choice,) = await self._send(request, fmt, max_tokens, RefusalTest(partial(self._passes_control, request)))
+        except (RequestRejected, NoAnswer, Refused):
+            return None
+        return choice
+
+    async def _prepare(self) -> None:
+        """Choose Ollama's context, once, before the first request."""
+        async with self._preparation_lock:
+            if not self._is_prepared and (
+                context := await longer_context(self._client, self.format.model, self.settings)
+            ):
+                self.format = replace(self.format, ollama_context=context)
+            self._is_prepared = True
+
+    def _token_limit(self, prompt: Prompt, fmt: RequestFormat) -> int:
+        """The tokens that are left for an answer. In a chat, any model may turn out to think."""
+        settings = self.settings.of(prompt)
+        limit = settings.max_total_tokens if fmt.style is PromptStyle.CHAT else settings.token_limit(thinks=False)
+        return max(1, limit - prompt.written_tokens)
 
     def _with_token_healing(self, request: Request, fmt: RequestFormat) -> Request:
         if fmt.style is PromptStyle.CHAT:
@@ -180,8 +210,8 @@ class Requester:
         return is_answered
 
     async def _gets_answer(self, request: Request, fmt: RequestFormat, max_tokens: int | None = None) -> bool:
-        max_tokens = max_tokens or self._settings.of(request.prompt).max_total_tokens
-        body = request_body(request, self._settings, fmt, max_tokens)
+        max_tokens = max_tokens or min(SHORT_LIMIT, self._token_limit(request.prompt, fmt))  # within any server's cap
+        body = request_body(request, self.settings, fmt, max_tokens)
         reader = _reply_reader(request, fmt, max_tokens)
         try:
             await self._client.request_once(self._url(fmt), body, reader, as_anthropic=fmt.api is Api.MESSAGES)
@@ -222,9 +252,9 @@ class Requester:
         try:
             return await self._client.request(
                 self._url(fmt),
-                request_body(request, self._settings, fmt, max_tokens),
+                request_body(request, self.settings, fmt, max_tokens),
                 f"problem '{request.prompt.id}'",
-                partial(_reply_reader, request, fmt, max_tokens, self._early_stop),
+                lambda: _reply_reader(request, fmt, max_tokens, self._stream_watch(request.prompt, fmt)),
                 as_anthropic=fmt.api is Api.MESSAGES,
                 on_failure=on_failure,
             )
@@ -233,15 +263,28 @@ class Requester:
                 await servers.free_ollama_slot(self._client, fmt.model)
             raise
 
+    def _stream_watch(self, prompt: Prompt, fmt: RequestFormat) -> StreamWatch | None:
+        settings = self.settings.of(prompt)
+        may_end_early = settings.ends_loops or prompt.program_end_for(fmt.style) is not None
+        return StreamWatch(self._early_stop, prompt, fmt.style, settings) if may_end_early else None
+
+    async def _send_within_cap(
+        self, request: Request, fmt: RequestFormat, limit: int, test: RefusalTest
+    ) -> list[Choice]:
+        """Send a request, with a lower token limit if the server refuses the default one. A user's limit stays."""
+        if self.settings.of(request.prompt).think_room is None:
+            return await self._send(request, fmt, limit, test)
+        return await self._cap.within(limit, lambda tokens: self._send(request, fmt, tokens, test))
+
     async def _send_within_context(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> list[Choice]:
         """Send a request and return its choices, with a lower token limit if the server's context requires it.
 
         A rejection that counts against the model (content filter, unfinished thinking, too long a prompt) is returned
         as choices with the matching finish reason.
         """
-        max_tokens = self._settings.of(request.prompt).max_total_tokens
+        max_tokens = self._token_limit(request.prompt, fmt)
         try:
-            return await self._send(request, fmt, max_tokens, test)
+            return await self._send_within_cap(request, fmt, max_tokens, test)
         except RequestRejected as rejected:
             if rejected.code == "content_filter":  # of a hosted server
                 return [Choice("", FinishReason.FILTERED, Usage(completion=0))] * request.count
@@ -269,7 +312,7 @@ class Requester:
                 return [Choice("", FinishReason.CONTEXT, Usage(probe.usage.prompt, completion=0))]
             raise too_long
         free_tokens = context - probe.usage.prompt
-        return await self._send(request, fmt, max(1, min(max_tokens, free_tokens)), test)
+        return await self._send_within_cap(request, fmt, max(1, min(max_tokens, free_tokens)), test)
 
     def _adapt_format(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> bool:
         """Adapt the request format to a rejection, and return whether there is a new format to try.
@@ -280,7 +323,7 @@ class Requester:
         is_about_conversation = prompt.in_conversation and self.has_answered and not rejected_settings(fmt, rejected)
         if self.format is fmt and not is_about_conversation:
             is_chat = prompt.in_conversation
-            self.format = without_rejected(fmt, rejected, self._settings, self._user_options, is_chat=is_chat) or fmt
+            self.format = without_rejected(fmt, rejected, self.settings, self._user_options, is_chat=is_chat) or fmt
             if "thinking" in self.format.dropped - fmt.dropped:
                 self.checks.switch_refusal = rejected.message
         return self.format is not fmt
@@ -295,7 +338,7 @@ class Requester:
             self.moderated_ids.add(prompt.id)
             return True, why
         if rejected.is_about_context:
-            limit = self._settings.of(prompt).max_total_tokens
+            limit = self.settings.of(prompt).max_total_tokens
             why = (
                 f"leaves no room for an answer of {limit} tokens (--max-tokens) in the context of the server at {base} "
                 f"({rejected.message}); lower it, or give the server a longer one"
@@ -304,7 +347,7 @@ class Requester:
             return self.has_answered, f"the prompt {why}"
         settings = rejected_settings(fmt, rejected)
         options = [self._user_options[name] for name in settings if name in self._user_options]  # those at fault
-        for option, fields in chosen_fields(fmt.model, fmt.api, self._settings).items():
+        for option, fields in chosen_fields(fmt.model, fmt.api, self.settings).items():
             if any(map(rejected.mentions, fields)):
                 options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
@@ -341,20 +384,17 @@ class Requester:
         return [replace(self._reply(request, offset, empty, self.format), error=why) for offset in range(request.count)]
 
     def _reply(self, request: Request, offset: int, choice: Choice, fmt: RequestFormat) -> Reply:
-        prompt, index, settings = request.prompt, request.first_index + offset, self._settings
-        if prompt.program_end_for(fmt.style) is not None:
-            choice = self._early_stop.truncate(prompt, choice)
+        prompt, index = request.prompt, request.first_index + offset
+        choice = self._early_stop.truncate(prompt, fmt.style, choice)
         text, finish = choice.text, choice.finish
         if fmt.style is PromptStyle.CHAT:
             sent_text = "\n".join(message.content for message in prompt.messages)
             text = text.removeprefix(prompt.answer_start)  # some servers repeat the prefilled start of the answer
         else:
             sent_text = prompt.text
-        if (cut := _before_stop(text, prompt.stop(fmt.style))) is not None:
+        if (cut := before_stop(text, prompt.stop(fmt.style))) is not None:
             text, finish = cut, FinishReason.STOP
-        anomalies = self.checks.anomalies(
-            replace(choice, finish=finish), sent_text, settings.of(prompt).max_total_tokens
-        )
+        anomalies = self.checks.anomalies(replace(choice, finish=finish), sent_text, self._token_limit(prompt, fmt))
         model = None if finish in (FinishReason.CONTEXT, FinishReason.ERROR) else self.checks.model_of(choice)
         if model is not None and model.endswith(".gguf"):
             model = PurePath(model).name  # its directory may differ between servers
@@ -377,15 +417,16 @@ class Requester:
         )
 
 
-def _reply_reader(request: Request, fmt: RequestFormat, max_tokens: int, stop: EarlyStop | None = None) -> ReplyReader:
-    may_end_early = request.prompt.program_end_for(fmt.style) is not None
+def _reply_reader(
+    request: Request, fmt: RequestFormat, max_tokens: int, watch: StreamWatch | None = None
+) -> ReplyReader:
     return ReplyReader(
         request.count,
         max_tokens,
         is_chat=fmt.style is PromptStyle.CHAT,
         is_ollama=fmt.model.kind is OLLAMA,
         has_tools=bool(request.prompt.tools),
-        ends_here=partial(stop.ends_here, request.prompt) if stop is not None and may_end_early else None,
+        ends_here=None if watch is None else watch.ends_here,
     )
 
 
@@ -407,7 +448,7 @@ def _stopped_in_thinking(choice: Choice) -> bool:
     return choice.finish is FinishReason.STOP and thinking.has_unfinished_thinking(choice.text)
 
 
-def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:
+def before_stop(text: str, stops: tuple[str, ...]) -> str | None:
     """The text up to the first stop sequence after the thinking; ``None`` if there is none."""
     start = 0  # `truncate_at_stop` skips the thinking only if the text has its opening tag
     if not thinking.thinks(text) and thinking.THINK.end in text:  # the chat template wrote that tag

@@ -27,12 +27,12 @@ class ThinkingField(Enum):
     BETWEEN_TOOLS = auto()
 
     def value_for(self, settings: SamplingSettings) -> JSONObject:
-        """The field's value. Without ``--think-budget``, half of the tokens are for thinking."""
+        """The field's value. With only ``--max-tokens``, half of the tokens are for thinking."""
         if not settings.thinking:
             return {"type": "between_tools" if self is ThinkingField.BETWEEN_TOOLS else "disabled"}
         if self is not ThinkingField.BUDGET:
             return {"type": "adaptive" if self is ThinkingField.ADAPTIVE else "enabled"}
-        budget = settings.think_budget or max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
+        budget = settings.think_budget or settings.think_room or max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
         if budget >= settings.max_total_tokens:
             raise ModelError(f"--thinking on: this model needs {budget} tokens to think; add --think-budget {budget}")
         return {"type": "enabled", "budget_tokens": budget}
@@ -64,7 +64,7 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         fields["options"] = {
             LLAMACPP_NAMES.get(name, name): off for name, off in OFF_VALUES.items() if name not in left_to_server
         }
-    if settings.stop_after_code and kind is LLAMACPP:
+    if (settings.stop_after_code or settings.ends_loops) and kind is LLAMACPP:
         fields["timings_per_token"] = True  # token counts usually come last, and we close the stream early
     if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
         fields["cache_control"] = {"type": "ephemeral"}  # Claude's prompts are cached only on request

@@ -8,12 +8,15 @@ Each sample has its own random numbers, and its row in the batch affects roundin
 The last bits may still depend on it: on CPUs, Intel's MKL rounds differently depending on the memory address of its
 input. So `ModelInfo.deterministic` is false.
 
-Limits: one device; text models in which every layer uses attention, full or with a sliding window. CUDA and ROCm are
-used if torch finds them, but are untested. A sample's text ends before EOS, but its token ids include EOS.
+A model with layers that `slots` cannot run, such as Mamba's, falls back to `generate`.
+
+Limits: one device, and causal models. CUDA and ROCm are used if torch finds them, but are untested. A sample's text
+ends before EOS, but its token ids include EOS.
 """
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -26,6 +29,7 @@ from halo_forge.models.base import SamplingSettings, common_prefix_len
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.prompting import max_sequence_length
+from halo_forge.models.transformers.generate import BatchGenerator
 from halo_forge.models.transformers.load import (
     choose_device,
     choose_dtype,
@@ -40,7 +44,9 @@ from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlot
 
 _MAX_SLOTS = {"cpu": 64, "cuda": 256}
 _MIN_SHARED_TOKENS = 256  # a shorter prefix that is shared with the previous prompt is not reused
-_KV_FRACTION = 0.25  # of `usable_memory` once the weights are loaded, for the keys and values of all slots
+# Of `usable_memory` once the weights are loaded, for the keys and values of all slots. A step needs the rest of a GPU.
+_KV_FRACTION = {"cpu": 0.25, "cuda": 0.7}
+_TYPICAL_LENGTH = 512  # tokens of a prompt with its answer. Longer ones leave some slots empty
 
 
 class TransformersEngine(DecoderEngine):
@@ -67,8 +73,9 @@ class TransformersEngine(DecoderEngine):
         """
         weights = resolve(path)
         config = read_config(weights)
-        if (reason := unsupported_reason(config, linear=True)) is not None:
-            raise ModelError(f"engine transformers cannot run {path}: {reason}; export it to GGUF for llamacpp")
+        why_not_in_slots = unsupported_reason(config, linear=True)
+        if getattr(config, "is_encoder_decoder", False):
+            raise ModelError(f"engine transformers cannot run {path}: {why_not_in_slots}; give a causal language model")
         device = choose_device()
         dtype_name = choose_dtype(config, weights, device) if dtype is None else dtype
         tokenizer = read_prompt_tokenizer(weights, settings, path)
@@ -79,8 +86,11 @@ class TransformersEngine(DecoderEngine):
         self.placement = placement_on(device)
         max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
 
-        def load_decoder() -> _TorchDecoder:
-            return _TorchDecoder(load(weights, device, dtype_name, keep_quantized=True), max_length, slots)
+        def load_decoder() -> _TorchDecoder | BatchGenerator:
+            model = load(weights, device, dtype_name, keep_quantized=True)
+            if why_not_in_slots is not None:
+                return BatchGenerator(model, slots, why_not_in_slots)
+            return _TorchDecoder(model, max_length, slots)
 
         super().__init__(info, tokenizer, context_of(config), load_decoder)
 
@@ -91,6 +101,7 @@ class _TorchDecoder:
     _max_length: int  # tokens of the longest sequence
     _slot_count: int | None  # number of slots; `None` means as many as are fast and fit into memory
     _last_prompt: tuple[list[int], PrefilledCache] | None = None  # the last prompt's tokens and KV cache
+    _max_bytes: float = math.inf  # for the cache of all slots
 
     def prefill(self, tokens: list[int]) -> PrefilledCache:
         start = self._take_shared_prefix(tokens)
@@ -111,14 +122,17 @@ class _TorchDecoder:
         if self._slot_count is not None:
             return TorchSlots(self._model, self._slot_count)
         device = self._model.device.type
-        memory_limit = int(_KV_FRACTION * usable_memory(device) / prompt.slot_bytes(self._max_length))
+        torch.cuda.empty_cache()  # the slots of an earlier call would count as used
+        self._max_bytes = _KV_FRACTION[device] * usable_memory(device)
+        memory_limit = int(self._max_bytes / prompt.slot_bytes(min(self._max_length, _TYPICAL_LENGTH)))
         count = min(_MAX_SLOTS[device], max(1, memory_limit))
-        return TorchSlots(self._model, count - count % ROWS if count > ROWS else count)
+        return TorchSlots(self._model, count - count % ROWS if count > ROWS else count, self._max_bytes)
 
     def fewer_slots(self, count: int) -> TorchSlots:
         self._last_prompt = None
         torch.cuda.empty_cache()  # does nothing without a GPU
-        return TorchSlots(self._model, count)
+        self._max_bytes /= 2
+        return TorchSlots(self._model, count, self._max_bytes)
 
     def close(self) -> None:
         self._model = self._last_prompt = None

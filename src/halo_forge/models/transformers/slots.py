@@ -15,6 +15,8 @@ Limits: no other kinds of layer, and no sliding windows together with linear att
 from __future__ import annotations
 
 import inspect
+import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -23,6 +25,7 @@ import transformers
 
 ROWS = 8  # the rows of a step are padded to a multiple of this; see above
 _COLUMN_STEP = 64  # the cache's length is rounded up to a multiple of this, so that few different shapes occur
+_GROWTH = 1.25  # of the cache's length when it is full; each growth copies the cache
 _FULL, _SLIDING, _LINEAR = "full_attention", "sliding_attention", "linear_attention"
 # transformers gives the layers of state-space models such as Mamba the same name, but their states are different.
 _LINEAR_MODELS = ("qwen3_next", "qwen3_5_text", "qwen3_5_moe_text")
@@ -109,9 +112,12 @@ def _forward(model: Any, tokens: list[int], cache: Any) -> None:
 class TorchSlots:
     """The `halo_forge.models.generation_loop.Slots` of a torch model: the model, and the cache for its sequences."""
 
-    def __init__(self, model: Any, count: int) -> None:
-        """Set up a cache for `count` sequences, one per slot. `place` allocates the memory that is needed."""
+    def __init__(self, model: Any, count: int, max_bytes: float = math.inf) -> None:
+        """Set up a cache of about `max_bytes` at most, for `count` sequences. Its memory is allocated as they grow."""
         self.count = count
+        self._max_bytes = max_bytes
+        self._state_bytes = self._token_bytes = 0  # of a slot; known with the first prompt
+        self._lengths: list[int] = []  # the tokens in each slot
         self._model = model
         self._config = model.config.get_text_config()
         self._cache_argument = cache_argument(model)
@@ -119,25 +125,43 @@ class TorchSlots:
         self._rows = self._columns = 0
         self._view = _StepView()
 
+    def can_hold(self, lengths: Sequence[int]) -> bool:
+        return self._bytes(len(lengths), max(lengths)) <= self._max_bytes  # all rows are as long as the longest
+
+    def _bytes(self, rows: int, columns: int) -> int:
+        return rows * (self._state_bytes + columns * self._token_bytes)
+
+    def _make_room(self) -> None:
+        """Resize the cache if it is too small for its sequences. Within its memory, it gets room to spare."""
+        rows, longest = len(self._lengths), max(self._lengths)
+        if rows <= self._rows and longest <= self._columns:
+            return
+        self._columns = _round_up(int(_GROWTH * longest), _COLUMN_STEP)
+        if self._bytes(rows, self._columns) > self._max_bytes:
+            self._columns = _round_up(longest, _COLUMN_STEP)
+        affordable_rows = self._max_bytes / self._bytes(1, self._columns)
+        self._rows = max(rows, int(min(self.count, _round_up(2 * rows, ROWS), affordable_rows)))
+        for layer in self._layers:
+            layer.resize(self._rows, self._columns)
+
     @torch.inference_mode()
     def place(self, row: int, prompt: PrefilledCache, tokens: int) -> None:
         if not self._layers:
+            self._state_bytes = prompt.slot_bytes(0)
+            self._token_bytes = prompt.slot_bytes(1) - self._state_bytes
             self._layers = [
                 (_LinearAttentionCache if index in prompt.linear else _AttentionCache)(parts, self._view)
                 for index, parts in enumerate(prompt.layers)
             ]
-        if row >= self._rows or tokens > self._columns:
-            if row >= self._rows:  # doubled, because each growth copies the cache
-                self._rows = min(self.count, max(2 * self._rows, _round_up(row + 1, ROWS)))
-            self._columns = max(self._columns, _round_up(tokens, _COLUMN_STEP))
-            for layer in self._layers:
-                layer.grow(self._rows, self._columns)
+        self._lengths[row:] = [tokens]
+        self._make_room()
         for layer, parts in zip(self._layers, prompt.layers, strict=True):
             for stored, part in zip(layer.parts, parts, strict=True):
                 stored[row, :, : part.shape[2]] = part[0]
 
     @torch.inference_mode()
     def move(self, source: int, target: int) -> None:
+        self._lengths[target] = self._lengths[source]
         for layer in self._layers:
             for stored in layer.parts:
                 stored[target] = stored[source]
@@ -147,7 +171,9 @@ class TorchSlots:
         """Run the model for one more token in each slot, and return the logits in the model's data type."""
         device = self._model.device
         active_rows = len(tokens)
-        rows = min(_round_up(active_rows, ROWS), self.count)
+        self._lengths = [position + 1 for position in positions]
+        self._make_room()
+        rows = min(_round_up(active_rows, ROWS), self._rows)
         padding = [0] * (rows - active_rows)
         position_ids = torch.tensor(positions + padding, device=device)
         width = min(_round_up(max(positions) + 1, _COLUMN_STEP), self._columns)
@@ -210,8 +236,8 @@ class _AttentionCache:
         self._view = view
         view.dtype = self.keys.dtype
 
-    def grow(self, rows: int, columns: int) -> None:
-        self.keys, self.values = (_enlarge(part, rows, columns) for part in self.parts)
+    def resize(self, rows: int, columns: int) -> None:
+        self.keys, self.values = (_resized(part, rows, columns) for part in self.parts)
 
     @property
     def parts(self) -> tuple[Any, Any]:
@@ -243,9 +269,9 @@ class _LinearAttentionCache:
         self.parts = tuple(part.new_zeros((0, *part.shape[1:])) for part in parts)
         self._view = view
 
-    def grow(self, rows: int, columns: int) -> None:
-        """Add rows. The size of a state does not depend on the length of the sequence."""
-        self.parts = tuple(_enlarge(state, rows, state.shape[2]) for state in self.parts)
+    def resize(self, rows: int, columns: int) -> None:
+        """Change the rows. The size of a state does not depend on the length of the sequence."""
+        self.parts = tuple(_resized(state, rows, state.shape[2]) for state in self.parts)
 
     def cache(self) -> Any:
         """A cache layer of transformers that writes directly to the states of this step's rows."""
@@ -257,11 +283,11 @@ class _LinearAttentionCache:
         return layer
 
 
-def _enlarge(part: Any, rows: int, columns: int) -> Any:
+def _resized(part: Any, rows: int, columns: int) -> Any:
     # zeros, not uninitialised memory: a masked column has weight 0, but 0 times infinity is NaN
-    grown = part.new_zeros((rows, part.shape[1], columns, *part.shape[3:]))
-    grown[: part.shape[0], :, : part.shape[2]] = part
-    return grown
+    resized = part.new_zeros((rows, part.shape[1], columns, *part.shape[3:]))
+    resized[: part.shape[0], :, : part.shape[2]] = part[:rows, :, :columns]
+    return resized
 
 
 def _round_up(number: int, unit: int) -> int:

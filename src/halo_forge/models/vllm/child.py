@@ -17,13 +17,12 @@ import traceback
 from collections.abc import Callable
 from typing import Any, TextIO
 
-from halo_forge.answers.extract.early_stop import POSSIBLE_END
 from halo_forge.errors import first_line
 from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.types import JSONObject
 
 Send = Callable[[JSONObject], None]
-_FENCE_OVERLAP_CHARS = 16  # a fence may start before the newest token
+_REPORT_EVERY_TOKENS = 8
 
 
 def main() -> None:
@@ -59,7 +58,7 @@ class _Engine:
 
         self._send = send
         self._sampling = first_message["sampling"]
-        self._searched_chars: dict[int, int] = {}  # watched request's id -> characters searched for a code fence
+        self._reported: dict[int, int] = {}  # a request's id -> the number of its tokens that were sent
         self._engine = LLMEngine.from_engine_args(EngineArgs(**first_message["arguments"]))
         self._adapter: Any = None
         if first_message["adapter"] is not None:
@@ -83,17 +82,15 @@ class _Engine:
                 self._report(output)
 
     def _report(self, output: Any) -> None:
-        """Send a finished sample, or the tokens so far if a ``watch`` request may have closed a code block."""
+        """Send a sample's new tokens, if it has finished or there are enough of them."""
         request_id, answer = int(output.request_id), output.outputs[0]
+        new_ids = list(map(int, answer.token_ids[self._reported.get(request_id, 0) :]))
         if output.finished:
-            self._searched_chars.pop(request_id, None)
-            self._send({"done": request_id, "ids": list(map(int, answer.token_ids)), "finish": answer.finish_reason})
-        elif request_id in self._searched_chars:
-            searched = self._searched_chars[request_id]
-            fences = POSSIBLE_END.finditer(answer.text, max(0, searched - _FENCE_OVERLAP_CHARS))
-            if any(fence.end() > searched for fence in fences):
-                self._send({"so_far": request_id, "ids": list(map(int, answer.token_ids))})
-            self._searched_chars[request_id] = len(answer.text)
+            self._reported.pop(request_id, None)
+            self._send({"done": request_id, "ids": new_ids, "finish": answer.finish_reason})
+        elif len(new_ids) >= _REPORT_EVERY_TOKENS:
+            self._reported[request_id] = len(answer.token_ids)
+            self._send({"more": request_id, "ids": new_ids})
 
     def _receive(self, message: JSONObject) -> None:
         from vllm import SamplingParams
@@ -101,10 +98,8 @@ class _Engine:
         if "drop" in message:
             self._engine.abort_request([str(request_id) for request_id in message["drop"]])
             for request_id in message["drop"]:
-                self._searched_chars.pop(request_id, None)
+                self._reported.pop(request_id, None)
             return
-        if message.get("watch"):
-            self._searched_chars[message["ask"]] = 0
         settings = SamplingParams(**self._sampling, **message["sampling"])
         (prompt,) = self._engine.renderer.render_cmpl([{"prompt_token_ids": message["prompt"]}])
         self._engine.add_request(str(message["ask"]), prompt, settings, lora_request=self._adapter)

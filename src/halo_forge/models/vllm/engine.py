@@ -1,8 +1,8 @@
 """Engine ``vllm``: directories, hub ids and a LoRA adapter, run by vLLM in a separate process.
 
 Prompts and answers are exchanged as token ids, encoded and decoded as for engine ``transformers``. vLLM batches the
-samples and computes a prompt once for all of them (prefix caching). It applies stop sequences to thinking too, so a
-sample that it stopped while thinking is generated again without stop sequences, and cut afterwards.
+samples and computes a prompt once for all of them (prefix caching). It would apply stop sequences to thinking too, and
+knows nothing of loops, so it reports its tokens as they come, and `TokenSequence` ends the answer.
 
 Each sample has its own seed. On a CPU, vLLM 0.32 crashes if a request has a seed and its prompt is processed in chunks
 ("CPU Generator does not use offset"), so chunked prefill is switched off there.
@@ -29,12 +29,14 @@ from typing import Any
 
 import torch
 
-from halo_forge.errors import Cancelled, EngineError, EngineUnfit, TemplateRefused, stop_if_cancelled
+from halo_forge.errors import Cancelled, EngineError, EngineUnfit, stop_if_cancelled
 from halo_forge.models.base import OFF_VALUES, Capabilities, Placement, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
+from halo_forge.models.generation_loop import SequenceQueue
 from halo_forge.models.messages import Prompt, Reply, Request
-from halo_forge.models.prompting import max_sequence_length, refused_by_template, truncate_at_stop
+from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.request_pool import POLL_S, RequestPool
+from halo_forge.models.token_sequence import TokenSequence
 from halo_forge.models.transformers.adapters import adapted_layers, adapter_shapes, missing_layers
 from halo_forge.models.transformers.load import (
     choose_device,
@@ -50,7 +52,7 @@ from halo_forge.models.transformers.load import (
     usable_memory,
 )
 from halo_forge.models.vllm.process import EXIT_GRACE_S, VllmProcess, engine_options, options_for_retry, shown
-from halo_forge.types import FinishReason, JSONObject, thinking
+from halo_forge.types import FinishReason, JSONObject
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
 _KV_FRACTION = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM chooses the size itself
@@ -121,6 +123,9 @@ class VllmEngine:
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return self.tokenizer.known_tokens(texts)
 
+    def can_continue(self, prompt: Prompt) -> bool:
+        return True
+
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._process is None:
             self._process = self._start(cancel)
@@ -188,38 +193,28 @@ class _VllmRequestPool(RequestPool):
         super().__init__(requests, engine.capabilities.lanes, cancel)
         self._engine = engine
         self._process = process
-        self._tokenizer = engine.tokenizer
-        self._in_flight: dict[int, tuple[Request, list[int]]] = {}  # request id -> request, prompt
-        self._latest_prompt: tuple[Prompt, list[int]] | None = None  # the latest prompt, with its tokens
+        self._queue = SequenceQueue(iter(()), engine.tokenizer, engine.context)
+        self._in_flight: dict[int, TokenSequence] = {}  # by request id
 
     def _launch(self, request: Request) -> None:
-        if self._latest_prompt is None or self._latest_prompt[0] is not request.prompt:
-            try:
-                self._latest_prompt = request.prompt, self._tokenizer.encode(request.prompt)
-            except TemplateRefused as error:
-                (refusal,) = refused_by_template(request, error)
-                self._done.put(refusal)
-                return
-        prompt = self._latest_prompt[1]
-        if len(prompt) >= self._engine.context:
-            self._done.put(self._tokenizer.to_reply(request, prompt, (), "", FinishReason.CONTEXT))
-            return
-        self._submit(request, prompt, self._tokenizer.stops(request.prompt))
+        self._queue.add(request)
+        for reply in self._queue.take_finished():
+            self._done.put(reply)
+        if self._queue.waiting:
+            self._submit(self._queue.waiting.pop())
 
-    def _submit(self, request: Request, prompt: list[int], stops: tuple[str, ...]) -> None:
+    def _submit(self, sequence: TokenSequence) -> None:
         request_id = next(self._engine.request_ids)
-        self._in_flight[request_id] = request, prompt
-        settings = self._engine.settings.of(request.prompt)
+        self._in_flight[request_id] = sequence
+        request, settings = sequence.request, sequence.settings
         sampling = {
             "temperature": settings.temperature,
             "top_p": settings.top_p,
             **settings.in_use(OFF_VALUES),  # settings that are not sent are off by default in vLLM too
-            "max_tokens": settings.max_total_tokens,
-            "seed": request.prompt.seed_of(request.first_index),
-            "stop": stops,
+            "max_tokens": settings.token_limit(thinks=True) - len(sequence.answer),
+            "seed": request.prompt.sent_seed(request.first_index),
         }
-        is_watched = request.prompt.early_end(self._tokenizer.style) is not None
-        self._process.send({"ask": request_id, "prompt": prompt, "sampling": sampling, "watch": is_watched})
+        self._process.send({"ask": request_id, "prompt": sequence.prompt + sequence.answer, "sampling": sampling})
 
     def _stop(self) -> None:
         if self._in_flight:
@@ -233,37 +228,24 @@ class _VllmRequestPool(RequestPool):
             return None
         if "failed" in message:
             return EngineError(f"vLLM failed with {self._engine.info.source}: {message['failed']}")
-        request_id = message.get("done", message.get("so_far"))
+        request_id = message.get("done", message.get("more"))
         if request_id not in self._in_flight:  # the request was aborted
             return None
-        if (reply := self._stop_after_code(request_id, message["ids"])) is not None:
-            return reply
-        if "so_far" in message:  # the sample continues
-            return None
-        request, prompt = self._in_flight.pop(request_id)
-        if message["finish"] not in ("stop", "length"):  # the text is cut short, and not by the model
-            return EngineError(f"vLLM ended a sample of problem '{request.prompt.id}' with '{message['finish']}'")
-        ids, stopped = message["ids"], message["finish"] == "stop"
-        tokenizer, stops = self._tokenizer, self._tokenizer.stops(request.prompt)
-        has_eos = stopped and ids[-1] in tokenizer.eos_token_ids
-        if stopped and not has_eos and thinking.has_unfinished_thinking(tokenizer.whole_text(prompt, ids)):
-            self._submit(request, prompt, stops=())  # a stop sequence has cut the thinking off, so start again
-            return None
-        text = tokenizer.whole_text(prompt, ids[:-1] if has_eos else ids)
-        if (cut := truncate_at_stop(text, stops)) is not None:
-            text, stopped = cut, True
-        return tokenizer.to_reply(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
-
-    def _stop_after_code(self, request_id: int, ids: list[int]) -> Reply | None:
-        """End a sample if `Prompt.early_end` applies and these tokens contain a complete program."""
-        request, prompt = self._in_flight[request_id]
-        tokenizer = self._tokenizer
-        program_end = request.prompt.early_end(tokenizer.style)
-        if program_end is None or (cut := program_end.cut(tokenizer.whole_text(prompt, ids))) is None:
+        sequence = self._in_flight[request_id]
+        for token in message["ids"]:
+            sequence.append(token)
+            if (reply := sequence.finished()) is not None:
+                del self._in_flight[request_id]
+                if "more" in message:
+                    self._process.send({"drop": [request_id]})
+                return reply
+        if "more" in message:
             return None
         del self._in_flight[request_id]
-        self._process.send({"drop": [request_id]})
-        return tokenizer.to_reply(request, prompt, ids, cut, program_end.finish_reason)
+        if message["finish"] != "length":  # the text is cut short, and not by the model
+            problem = sequence.request.prompt.id
+            return EngineError(f"vLLM ended a sample of problem '{problem}' with '{message['finish']}'")
+        return sequence.reply(FinishReason.LENGTH)
 
 
 def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:

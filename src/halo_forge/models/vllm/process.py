@@ -6,8 +6,8 @@ halo-forge, and loading a model can only be cancelled by ending the process. Bot
 Messages to vLLM: first ``{"arguments": …, "sampling": …, "adapter": …}``, then ``{"ask": 7, "prompt": [ids],
 "sampling": …}`` and ``{"drop": [7, …]}``. The process ends when its input ends. Messages from vLLM: once ``{"ready":
 context}``, for each sample ``{"done": 7, "ids": [ids], "finish": "stop" | "length"}``, and ``{"failed": reason}`` as
-the last message after an error. A sample that is asked for with ``"watch": true`` also gives ``{"so_far": 7, "ids":
-[ids]}`` after each code fence.
+the last message after an error. Until it is done, a sample gives ``{"more": 7, "ids": [ids]}`` every few tokens. Each
+token is sent once.
 
 ``--engine-option KEY=VALUE`` sets a field of vLLM's ``EngineArgs``, such as ``tensor_parallel_size=2``.
 """

@@ -78,21 +78,25 @@ class EchoReader:
 
     _fields: JSONObject = field(default_factory=dict)
     _content: list[JSONObject] = field(default_factory=list)
+    _texts: dict[str, list[str]] = field(default_factory=dict)  # joined at the end, since thinking may be long
+    _blocks: dict[str, list[object]] = field(default_factory=dict)
 
     def add(self, message: JSONObject) -> None:
         for name in _THINKING_TEXT_FIELDS:
             # DeepSeek wants its key back even if it is empty.
             if isinstance(text := message.get(name), str) and (text or name == REASONING_CONTENT):
-                self._fields[name] = self._fields.get(name, "") + text
+                self._texts.setdefault(name, []).append(text)
         for name in THINKING_BLOCK_FIELDS:
             if isinstance(pieces := message.get(name), list) and pieces:
-                self._fields[name] = _join_blocks([*self._fields.get(name, ()), *pieces])
+                self._blocks.setdefault(name, []).extend(pieces)
         if message.get(SIGNATURE):
             self._fields[SIGNATURE] = message[SIGNATURE]
         self._content += as_objects(message.get("content"))
 
     def finish(self, text: str, thinking: str) -> JSONObject:
         """The fields to send back, given the message's whole text and thinking."""
+        self._fields |= {name: "".join(pieces) for name, pieces in self._texts.items()}
+        self._fields |= {name: _join_blocks(pieces) for name, pieces in self._blocks.items()}
         if not any(part.get("type") == "thinking" for part in self._content):
             return self._fields
         # Mistral has its thinking as a part of the content.

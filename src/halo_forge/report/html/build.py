@@ -30,6 +30,7 @@ from halo_forge.report.comparison_text import (
     rerun_sentence,
     verdict,
 )
+from halo_forge.report.cut_text import measure_within_limit
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
@@ -155,7 +156,9 @@ def _headline(comparison: Comparison) -> str:
     pair, *others = comparison.pairs
     if others or pair.direction is not Direction.WORSE or pair.difference is None:
         return comparison.headline
-    return f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at {comparison.measure()}."
+    return (
+        f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at {measure_within_limit(comparison)}."
+    )
 
 
 def _evidence(pair: Pair, sentence: str) -> str:

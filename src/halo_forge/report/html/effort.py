@@ -84,6 +84,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
             ("tokens/s", tokens.per_second),
             ("samples with estimated tokens and cost", tokens.estimated or None),
             ("cut at the token limit", None if isinstance(result, AfterTries) else tokens.truncated),
+            ("ended in a loop", None if isinstance(result, AfterTries) else tokens.loops or None),
         ):
             if number is not None:
                 yield name, f"{number:,.0f}"

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.privacy import without_home
+from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import as_object
@@ -233,7 +234,8 @@ class StoredResult:
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""
-        problems = {name: self._drawn_counts(name, samples) for name in map(without_home, ids)}
+        cut = cut_counts(self.whole)
+        problems = {name: self._drawn_counts(name, samples, cut.get(name, 0)) for name in map(without_home, ids)}
         counts = [(count.n, count.c) for count in problems.values()]
         groups = self.whole.groups_of(problems)
         rate = mean_pass_at_k(counts, 1, groups)
@@ -245,7 +247,11 @@ class StoredResult:
             total=len(counts),
             solved=sum(passed > 0 for _, passed in counts),
             pass_at_k={1: rate.value},
-            samples=SampleCount(total=sum(n for n, _ in counts), passed=sum(passed for _, passed in counts)),
+            samples=SampleCount(
+                total=sum(n for n, _ in counts),
+                passed=sum(passed for _, passed in counts),
+                cut=sum(count.cut for count in problems.values()),
+            ),
             intervals=Intervals(groups=None if groups is None else len(set(groups)), pass_at_k={1: rate.bounds}),
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
@@ -260,11 +266,14 @@ class StoredResult:
         where = f"in the whole of {quote_path(without_home(self.whole.path or self.name))}, "
         return Caveat(caveat.kind, where + caveat.what, caveat.advice) if caveat.samples or caveat.problems else caveat
 
-    def _drawn_counts(self, problem_id: str, samples: int) -> ProblemCount:
+    def _drawn_counts(self, problem_id: str, samples: int, all_cut: int) -> ProblemCount:
         assert self.whole.problems is not None
         count = self.whole.problems[problem_id]
         order = list(range(count.n))
         random.Random(f"{self.seed}\0{problem_id}".encode("utf-8", "surrogatepass")).shuffle(order)
         drawn = order[:samples]
         passed = sum(number < count.c for number in drawn)  # a result has only counts, so the first `c` are the passes
-        return ProblemCount(n=len(drawn), c=passed, hash=count.hash, category=count.category, group=count.group)
+        cut = sum(number >= count.n - all_cut for number in drawn)
+        return ProblemCount(
+            n=len(drawn), c=passed, cut=cut, hash=count.hash, category=count.category, group=count.group
+        )

@@ -20,8 +20,18 @@ from halo_forge._util.privacy import without_home
 from halo_forge.comparison import margin, side_by_side
 from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
+from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.decision import Decision
-from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
+from halo_forge.comparison.interim import (
+    Evidence,
+    Look,
+    Question,
+    can_settle,
+    examine,
+    fewest_problems,
+    plan_looks,
+    with_cut_answers,
+)
 from halo_forge.comparison.statistics import group_means, score_gaps
 from halo_forge.errors import HOW_TO_RESUME, EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
@@ -35,6 +45,7 @@ from halo_forge.results import load_results
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
+from halo_forge.results.token_limits import TokenLimits
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
@@ -46,7 +57,7 @@ from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.publish import write_comparison_page
-from halo_forge.runs.resume import stored_gap_limit, stored_prompt_revision
+from halo_forge.runs.resume import stored_default_limit, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
@@ -118,7 +129,11 @@ def decide(
         scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
         baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
         groups = [design.groups[name] for name in problem_ids]
-        evidence.append(examine(baseline, candidate, look, planned[-1], question, groups))
+        observed, *at_extremes = (
+            examine(sample_counts(a, problem_ids), sample_counts(b, problem_ids), look, planned[-1], question, groups)
+            for a, b in (scored, *extremes(*scored))
+        )
+        evidence.append(with_cut_answers(observed, at_extremes, question))
         if question.is_over(evidence[-1]):
             break
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
@@ -128,7 +143,7 @@ def decide(
 
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     more_problems = None  # an estimate of how many further problems would settle the question
-    if not question.is_settled(evidence[-1].low, evidence[-1].high):
+    if not (question.is_settled(evidence[-1].low, evidence[-1].high) or evidence[-1].depends_on_cut):
         gaps = group_means(score_gaps(candidate, baseline, 1), groups)
         more_problems = margin.more_problems(gaps, comparison.pairs[0], settles, planned[-1].alpha)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
@@ -212,6 +227,8 @@ def _prepare(
                 changes["model_name"] = name
             if any(problem.suffix is not None for problem in problems):  # or each look would choose its own default
                 changes["max_tokens"] = _gap_limit(entry, problem_set.problems, outputs)
+            elif not callable(entry.model) and (limit := stored_default_limit(entry, outputs)):
+                changes["max_tokens"] = limit
             run = RunSpec(**entry.given() | changes)
             earlier, on_event = earlier_runs(name, run, problem_set), without_events(listener, Planned, Finished)
             sides.append(SampledModel(name, run, on_event, cancel, earlier, problem_set.problems))
@@ -334,9 +351,15 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     if "sampling" in result.run and other.is_agent != is_agent(result):
         reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
         raise UserError(f"{path} was measured with {reason}")
-    tokens = result.setting("sampling", "max_tokens")
-    if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
-        raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
+    limits = TokenLimits.of(result.run)
+    if (
+        limits is None
+        or callable(other.model)
+        or not (other.is_agent or (limits.is_chosen and not limits.is_former_default))
+    ):
+        return
+    if limits.max_tokens != other.sampling_settings().max_tokens:
+        raise UserError(f"{path} was measured with another token limit; give --max-tokens {limits.max_tokens}")
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:

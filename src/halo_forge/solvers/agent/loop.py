@@ -24,7 +24,7 @@ from halo_forge.solvers.episodes.recording import has_filled_context, sample_of,
 from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
 from halo_forge.solvers.naming import name_hint
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
+from halo_forge.types import Anomaly, Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
 
 _log = logging.getLogger(__name__)
@@ -167,6 +167,8 @@ class _Player:
         context = self._agent.context
         last = self._steps[-1] if self._steps else Step("")
         if context is None or reply.prompt_tokens is None or last.prompt_tokens is None or not last.calls:
+            return False
+        if Anomaly.TOKENS_ESTIMATED in (*last.anomalies, *(reply.anomalies or ())):
             return False
         max_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
         return reply.prompt_tokens <= last.prompt_tokens and last.prompt_tokens + max_added > context

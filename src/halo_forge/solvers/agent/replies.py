@@ -9,7 +9,6 @@ from dataclasses import replace
 from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.episodes.recording import ParsedCalls, parse_tool_calls, plain_step, rejected_calls_of
-from halo_forge.types import FinishReason
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)  # anywhere in a line
@@ -44,7 +43,7 @@ def step_from_reply(reply: Reply, config: AgentConfig, number: int, variables: M
         **variables,
         error=error,
         actions=[call.command for call in calls],
-        finish_reason=reply.finish_reason.value,
+        finish_reason="length" if reply.finish_reason.is_cut else reply.finish_reason.value,
         has_tool_calls=bool(reply.tool_calls or reply.broken_call),
     )
     # Rejected calls are not sent back, and signed or encrypted thinking is invalid without them. So keep only strings.
@@ -62,7 +61,7 @@ def _parse_calls(reply: Reply, step: Step, config: AgentConfig, number: int) -> 
     """The calls of a reply. Without calls and without an error, the reply ends its episode."""
     answer, is_text = step.text, config.format is AgentFormat.TEXT
     parsed = _parse_text_calls(answer, config) if is_text else parse_tool_calls(reply, number)
-    if reply.finish_reason is FinishReason.LENGTH and not (parsed.calls and is_text):
+    if reply.finish_reason.is_cut and not (parsed.calls and is_text):
         return ParsedCalls(error=_TRUNCATED_ERROR)  # the server's parser may have completed a truncated call
     if parsed.calls or parsed.error is not None:
         return parsed

@@ -34,7 +34,7 @@ def plain_step(reply: Reply) -> Step:
     return Step(
         text,
         reasoning=encodable(reply.reasoning) or thinking_text or None,
-        is_cut=reply.finish_reason is FinishReason.LENGTH,
+        is_cut=reply.finish_reason.is_cut,
         model=reply.model,
         anomalies=tuple(map(str, reply.anomalies or ())),
         echo=echo or None,
@@ -86,7 +86,8 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
     finish_reason = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
     if ending is Ending.CONTEXT_FULL and not steps:  # not even the task fitted
         finish_reason = FinishReason.CONTEXT
-    anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
+    anomalies = {Anomaly(name) for step in steps for name in step.anomalies}
+    anomalies -= {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}  # these end a reply, and not the episode
     unexpected_models = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
     return Sample(
         problem.id,

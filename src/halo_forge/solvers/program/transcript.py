@@ -108,7 +108,7 @@ class Transcript:
         told = self._added_text(turn.sent, request, is_opening=is_first_main_step)
         aside = None if is_main else SideStepKind.SIDE
         step = replace(plain_step(reply), duration_s=round(seconds, 3), aside=aside, told=told, request=request)
-        if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
+        if reply.finish_reason in (FinishReason.LENGTH, FinishReason.LOOP, FinishReason.FILTERED):
             step = replace(step, echo=None)  # pass on no calls: a parser may have completed a truncated one
         elif (call_error := _tool_call_error(reply)) is not None:
             step = replace(

@@ -40,6 +40,8 @@ def why_nothing_was_kept(
     dropped = select_with(plan.rules).dropped
     reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
     message = f"no sample was kept ({reasons}), so there is nothing to learn from"
+    if cause := mostly_cut(candidates):
+        return f"{message}: {cause}; {higher_limit_advice(plan)}"
     looser_rules = {  # those that keep only correct samples come first
         "--solved-above 1": replace(plan.rules, solved_above=1.0),
         "--references unsolved": replace(plan.rules, references=References.UNSOLVED),
@@ -52,13 +54,8 @@ def why_nothing_was_kept(
             all_options = options if remedy is None else f"{options} {remedy}"
             return f"{message}; resume the run (without --fresh) with {all_options}"
 
-    # A wrong sample is dropped as not good enough, even if it was cut off.
-    cut_count = sum(_reached_limit(candidate.sample) for candidate in candidates)
-    if (cut_count and Dropped.CUT_OFF in dropped) or 2 * cut_count > len(candidates):
-        tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
-        limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
-        advice = f"start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
-        return f"{message}; if the model's context has room, {advice}"
+    if any(candidate.verdict.passed and _reached_limit(candidate.sample) for candidate in candidates):
+        return f"{message}; {higher_limit_advice(plan)}"
     if Dropped.NOT_GOOD_ENOUGH in dropped:
         teacher = "a --teacher" if plan.teacher is None else "another --teacher"
         sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
@@ -70,6 +67,19 @@ def why_nothing_was_kept(
             more_answers = "a temperature above 0 in the problems"
         return f"{message}; start over (--fresh) with easier problems, {teacher}, or {more_answers}"
     return message
+
+
+def mostly_cut(candidates: Sequence[TrainingCandidate]) -> str | None:
+    """A clause that says so, if a limit has cut most samples. No option of the training makes up for that."""
+    cut = sum(_reached_limit(candidate.sample) for candidate in candidates)
+    return f"{cut} of {len(candidates)} samples were cut at a limit" if 2 * cut > len(candidates) else None
+
+
+def higher_limit_advice(plan: Plan) -> str:
+    tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
+    limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
+    advice = f"start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
+    return f"if the model's context has room, {advice}"
 
 
 def _reached_limit(sample: Sample) -> bool:

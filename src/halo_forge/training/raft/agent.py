@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
-from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
+from halo_forge.models.base import ANSWER_TOKENS, GGUF_ENGINES, SamplingSettings
 from halo_forge.models.directories import resolve, short_name
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -23,7 +23,7 @@ from halo_forge.models.registry import AUTO, ENGINES, EXTRAS, ModelSource, engin
 from halo_forge.runs.agent import program_solver
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import AGENT_MAX_TOKENS, RunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.program.check import check_program
@@ -63,7 +63,7 @@ def check_agent_program(spec: RaftSettings, judging: Judging, output: Path, *, s
     if start and isinstance(solver, ProgramSolver):
         launcher = Launcher(solver.program, solver.installation, context=None)
         with convert_errors(JudgeError, to=ToolchainError, prefix=f"{solver.program.option} could not be tried"):
-            check_program(launcher, AgentWorkspaces(judging.tasks), AGENT_MAX_TOKENS)
+            check_program(launcher, AgentWorkspaces(judging.tasks), ANSWER_TOKENS)
 
 
 def student_sampling(plan: Plan) -> SamplingSettings:

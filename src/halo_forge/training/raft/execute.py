@@ -79,7 +79,6 @@ from halo_forge.types.events import Listener, Note, Planned, ignore, without_eve
 from halo_forge.types.plan import Download, DryRun
 from halo_forge.version import PROMPT_REVISION
 
-_DEMO_MAX_TOKENS = 1024  # some reference solutions of the set "demo" exceed the default limit
 # The demo only shows that everything works. So it is short, and has something to learn even if nothing is solved.
 _DEMO_DEFAULTS: JSONObject = {"samples": 4, "train_samples": 1, "epochs": 1.0, "references": References.UNSOLVED}
 _Spec = RaftSpec | FullSpec
@@ -271,7 +270,7 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
 
 
 def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | None, listener: Listener) -> _Spec:
-    """Fill in the agent, the demo's sizes and the prompt revision, unless the user or a stored run chose them."""
+    """Fill in the agent, the demo's sizes, the token limit and the prompt revision, unless the user chose them."""
     spec = with_default_agent(spec, problems.parts, stored)
     for name, other in problems.others.items():
         if spec.agent is None and not spec.is_agent and any(problem.needs_agent for problem in other.problems):
@@ -280,12 +279,13 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     if spec.is_agent:
         reject_leaked_answers(problems.parts, (other.problems for other in problems.others.values()))
     elif isinstance(spec, FullSpec) and str(spec.prompts) == "demo":
-        if stored is None or stored.max_tokens == _DEMO_MAX_TOKENS:
-            defaults["max_tokens"] = _DEMO_MAX_TOKENS
-        if spec.train_prompts is None and problems.revision == RULES_REVISION:
-            defaults |= _DEMO_DEFAULTS
+        is_split_as_usual = spec.train_prompts is None and problems.revision == RULES_REVISION
+        defaults = _DEMO_DEFAULTS if is_split_as_usual else {}
     update = {name: value for name, value in defaults.items() if name not in spec.model_fields_set}
 
+    if spec.max_tokens is None and stored is not None and stored.max_tokens is not None:
+        update["max_tokens"] = stored.max_tokens
+        listener(Note(f"note: the stored run keeps --max-tokens {stored.max_tokens}"))
     if spec.prompt_revision is None:
         update["prompt_revision"] = revision = PROMPT_REVISION if stored is None else stored.prompt_revision
         if revision != PROMPT_REVISION:

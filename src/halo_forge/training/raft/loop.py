@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Literal
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import SampleFileError, TemplateRefused, TrainingError
+from halo_forge.errors import SampleFileError, TemplateRefused, TrainingError, pluralise
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
@@ -37,7 +37,7 @@ from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
-from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
+from halo_forge.training.raft.advice import higher_limit_advice, mostly_cut, report_kept, why_nothing_was_kept
 from halo_forge.training.rounds import Rounds, usable_program
 from halo_forge.training.select import (
     SelectionRules,
@@ -91,6 +91,7 @@ class Cycles:
         if not _kept_count(cycle_paths):
             candidates, select_with = self.candidates(number), partial(self._select, number)
             raise TrainingError(why_nothing_was_kept(self.plan, candidates, select_with, self.problems.values()))
+        self._name_cut_samples(number, _kept_count(cycle_paths))
         self._advise_references(number)
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
 
@@ -117,6 +118,13 @@ class Cycles:
     def _unsolved(self, candidates: Sequence[TrainingCandidate]) -> set[str]:
         solved = {c.sample.problem_id for c in candidates if c.verdict.passed and not self._looks_up_tests(c)}
         return self.problems.keys() - solved
+
+    def _name_cut_samples(self, number: int, kept: int) -> None:
+        """Refuse to train on too few samples if a limit is the cause, for which a smaller batch would be no remedy."""
+        is_too_few = self.plan.training.remedy(kept, self.plan.processes) is not None
+        if is_too_few and (cause := mostly_cut(self.candidates(number))):
+            too_few = f"{pluralise(kept, 'example is', 'examples are')} too few to learn from"
+            raise TrainingError(f"{too_few}, because {cause}; {higher_limit_advice(self.plan)}")
 
     def _advise_references(self, number: int) -> None:
         if self.plan.rules.references is not References.NONE or self.plan.settings.is_agent:

@@ -17,6 +17,7 @@ from typing import Any
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models import gguf
+from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
@@ -58,7 +59,8 @@ from halo_forge.verifiers import feedback
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
 _TEACHER_PHASE = "cycle 1: the teacher's samples"
-_USED_SHARES = (0.2, 0.8)  # of the token limit, and of the samples that selection may keep, in a short and a long run
+_USED_SHARES = (0.2, 0.8)  # of `_usual_answer`, and of the samples that selection may keep, in a short and a long run
+_USUAL_THINKING = 3072  # tokens; about the median of current models on single functions
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,11 +274,11 @@ def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...
     """The memory and the disk space that the unfinished trainings need."""
     if not disk.trainings:
         return ()
-    length, at_once = _longest_example(plan, parts.train), plan.training.shared_by(plan.processes).at_once
+    length, at_once = _long_example(plan, parts.train), plan.training.shared_by(plan.processes).at_once
     bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
     models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
     option = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
-    episodes = "; a whole episode may be longer" if plan.settings.is_agent else ""
+    episodes = "; a whole episode may be longer" if plan.settings.is_agent else "; longer ones need more"
     return (
         f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
         f"{pluralise(at_once, 'example')} of {length:,} tokens at once{episodes}",
@@ -284,12 +286,18 @@ def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...
     )
 
 
-def _longest_example(plan: Plan, problems: Sequence[Problem]) -> int:
-    """Roughly the most tokens of a prompt with its answer. A later try includes the earlier ones, with feedback."""
+def _usual_answer(problems: Sequence[Problem], sampling: SamplingSettings) -> int:
+    """The tokens of a fairly long answer. Few reach a high limit."""
+    thinks = sampling.thinking or sampling.think_budget or sampling.reasoning_effort or sampling.reuses_prompts
+    return min(longest_answer(problems, sampling), SHORT_LIMIT + (_USUAL_THINKING if thinks else 0))
+
+
+def _long_example(plan: Plan, problems: Sequence[Problem]) -> int:
+    """The tokens of the longest prompt with a `_usual_answer`. A later try includes the earlier ones, with feedback."""
     sampling, tries = student_sampling(plan), plan.settings.max_tries
-    answer = longest_answer(problems, sampling)
+    answer = _usual_answer(problems, sampling)
     if plan.teacher is not None:
-        answer = max(answer, longest_answer(problems, plan.teacher.settings.sampling_settings()))
+        answer = max(answer, _usual_answer(problems, plan.teacher.settings.sampling_settings()))
     if plan.rules.references is not References.NONE:  # --max-tokens does not limit those
         answer = max(answer, *(estimated_tokens(problem.reference_program or "") for problem in problems))
     prompt_bytes = longest_prompt(problems, sampling) + (tries - 1) * feedback.MAX_BYTES
@@ -310,8 +318,8 @@ def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: TrainFigur
 
     bounds = []
     for share in _USED_SHARES:
-        answer = share * fmean(sampling.of(problem).max_total_tokens for problem in parts.train)
-        generated = share * sum(run.completion_tokens or 0 for run in runs)
+        answer = share * fmean(_usual_answer([problem], sampling) for problem in parts.train)
+        generated = answer * sum((run.samples - run.generated) * run.tries for run in runs)
         examples = math.ceil(share * most_examples(plan, parts.train))
         trained = trainings * plan.training.total_steps(examples) * plan.training.batch * (prompt + answer)
         seconds = fixed_s + generated / trial.speeds.generating + trained / (trial.speeds.training * plan.processes)

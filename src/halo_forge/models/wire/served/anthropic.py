@@ -11,7 +11,7 @@ from halo_forge.models.wire.anthropic import call_block
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, OutputOptions, ToolChoice
 from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
-from halo_forge.types import FinishReason, JSONObject
+from halo_forge.types import JSONObject
 
 _SIGNATURE = "halo-forge"  # clients drop thinking that has no signature
 _NON_CONTENT_TYPES = ("thinking", "redacted_thinking", "tool_use", "tool_result")
@@ -149,7 +149,7 @@ def _block_as_deltas(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
 def _stop_info(reply: Reply) -> JSONObject:
     reason = "tool_use" if reply.tool_calls else "end_turn"
     return {
-        "stop_reason": "max_tokens" if reply.finish_reason is FinishReason.LENGTH else reason,
+        "stop_reason": "max_tokens" if reply.finish_reason.is_cut else reason,
         "stop_sequence": None,
     }
 

@@ -10,7 +10,7 @@ from halo_forge.models.messages import Message, Reply, ToolCall
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
 from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
-from halo_forge.types import FinishReason, JSONObject
+from halo_forge.types import JSONObject
 
 
 class _Function(RequestObject):
@@ -120,7 +120,7 @@ def _reply_message(reply: Reply) -> JSONObject:
 
 
 def _finish_reason(reply: Reply) -> str:
-    if reply.finish_reason is FinishReason.LENGTH:
+    if reply.finish_reason.is_cut:
         return "length"
     return "tool_calls" if reply.tool_calls else "stop"
 

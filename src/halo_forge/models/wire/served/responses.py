@@ -17,7 +17,7 @@ from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, Incoming, OutputOptions, ToolChoice, full_name
 from halo_forge.models.wire.served.chat import error_fields
 from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
-from halo_forge.types import FinishReason, JSONObject
+from halo_forge.types import JSONObject
 
 _INPUT = "input"
 _TEXT_INPUT_SCHEMA = {"type": "object", "properties": {_INPUT: {"type": "string"}}, "required": [_INPUT]}
@@ -113,7 +113,7 @@ class ResponsesApi:
         if isinstance(outcome, RequestError):
             return {"error": error_fields(outcome)}
         response = {**self._response("completed"), "output": list(self._items(outcome)), "usage": _usage(outcome)}
-        if outcome.finish_reason is FinishReason.LENGTH:
+        if outcome.finish_reason.is_cut:
             response |= {"status": "incomplete", "incomplete_details": {"reason": "max_output_tokens"}}
         return response
 

@@ -232,7 +232,7 @@ function facts(answer) {
     "CPU time": seconds(answer.cpu),
     "judging took": seconds(answer.wall),
     tokens: answer.tokens === undefined ? undefined : answer.tokens + (answer.thinking ? ` (${answer.thinking} thinking)` : ""),
-    ended: { stop: "by itself", code: "after its code", length: "at the token limit", context: "prompt too long", content_filter: "withheld", error: "the server failed" }[answer.finish],
+    ended: { stop: "by itself", code: "after its code", length: "at the token limit", loop: "in a loop", context: "prompt too long", content_filter: "withheld", error: "the server failed" }[answer.finish],
     seed: answer.seed,
   });
 }

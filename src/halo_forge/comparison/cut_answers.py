@@ -1,0 +1,60 @@
+"""What a result could have scored if no token limit had cut its answers. `build` tests a verdict against that.
+
+An answer counts as cut if it failed, and a limit, a server's cap or the context ended it before the end of its code.
+A loop does not count, because more tokens would not help it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from halo_forge.results.caveats import caveats_of
+from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.tries import first_try
+
+_CUT_KINDS = ("cut_off", "only_reasoning", "context_full")
+
+
+def cut_counts(result: Result) -> dict[str, int]:
+    """The number of cut answers of each problem that has any."""
+    result = first_try(result)
+    problems = result.problems or {}
+    if result.agent is not None or TokenLimits.of(result.run) is None:
+        return {}
+    if result.samples.cut is not None:
+        return {name: count.cut for name, count in problems.items() if count.cut}
+
+    # Version 1.2 recorded only their total, which is spread evenly over the failed samples.
+    failed = sum(count.n - count.c for count in problems.values())
+    total = min(failed, sum(caveat.samples or 0 for caveat in caveats_of(result) if caveat.kind in _CUT_KINDS))
+    counts, carried = {}, 0
+    for name, count in problems.items():
+        counts[name], carried = divmod(carried + total * (count.n - count.c), failed or 1)
+    return {name: cut for name, cut in counts.items() if cut}
+
+
+def at_best(result: Result) -> Result:
+    """A result as it would be if all its cut answers had passed."""
+    cut, judged = cut_counts(result), first_try(result).problems or {}
+
+    def with_passes(name: str, count: ProblemCount) -> ProblemCount:
+        more = cut.get(name, 0) * count.n // judged[name].n  # the counts after several tries are scaled
+        return count.model_copy(update={"c": min(count.n, count.c + more)})
+
+    problems = {name: with_passes(name, count) for name, count in (result.problems or {}).items()}
+    return result.model_copy(update={"problems": problems})
+
+
+def chosen_limit(results: Sequence[Result]) -> int | None:
+    """The tokens of an answer, if the user chose the same limit for all results. A cut answer then simply fails."""
+    limits = [TokenLimits.of(result.run) for result in results]
+    is_shared = len(set(limits)) == 1 and any(one is not None and one.is_chosen for one in limits)
+    return limits[0].total if is_shared and limits[0] is not None else None
+
+
+def extremes(a: Result, b: Result) -> list[tuple[Result, Result]]:
+    """The pair with either result `at_best`, as far as that one has cut answers which the user did not ask for."""
+    if chosen_limit([a, b]) is not None:
+        return []
+    return [*([(at_best(a), b)] if cut_counts(a) else []), *([(a, at_best(b))] if cut_counts(b) else [])]

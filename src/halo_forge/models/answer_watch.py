@@ -1,0 +1,89 @@
+"""Follows an answer while it is generated: whether the model is still thinking, and whether it is caught in a loop.
+
+The work for each piece of text is bounded, so an answer takes time in proportion to its length.
+
+Limits: only a loop that repeats exactly, or apart from its numbers, is found. Any other runs to the token limit.
+"""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge.types import thinking
+
+_HEAD_CHARS = 128  # a mark that opens the thinking lies within these first characters
+_LONGEST_MARK = max(len(marks.end) for marks in thinking.MARKS)
+_CHECK_EVERY_CHARS = 64
+_WINDOW_CHARS = 24_000
+_NUMBER = re.compile(r"\d+")
+
+# A text loops if its end is one passage that occurs this often in a row, and fills this many characters.
+_REPEATS, _LOOP_CHARS = 5, 1_000
+# A right program may have a long table, or many tests that differ only in their numbers.
+_COUNTING_REPEATS, _COUNTING_LOOP_CHARS = 10, 3_000
+_THINKING_PATIENCE = 3  # thinking repeats drafts and traces loops by hand, and often finds its way out
+
+
+def is_certain_loop(text: str, *, is_thinking: bool = False) -> bool:
+    """Whether `text` ends by repeating itself for so long that the model will not stop."""
+    patience = _THINKING_PATIENCE if is_thinking else 1
+    if _period(text, patience * _REPEATS, patience * _LOOP_CHARS):
+        return True
+    counting = _period(_NUMBER.sub("0", text), patience * _COUNTING_REPEATS, patience * _COUNTING_LOOP_CHARS)
+    return any(map(str.isalpha, counting))  # numbers alone are a table, such as one of primes
+
+
+def _period(text: str, repeats: int, chars: int) -> str:
+    """The passage that fills the last `chars` characters, and occurs `repeats` times in a row; else ""."""
+    if len(text) < chars:
+        return ""
+    end = text[-chars // 2 :]
+    previous = text.rfind(end, 0, len(text) - 1)
+    period = len(text) - len(end) - previous
+    length = max(chars, repeats * period)
+    is_periodic = previous >= 0 and length <= len(text) and text[-length:-period] == text[period - length :]
+    return text[-period:] if is_periodic else ""
+
+
+class AnswerWatch:
+    """The state of one answer, which starts with the text `start`.
+
+    Attributes:
+        has_closed_thinking: whether a closing mark has come, even if the chat template wrote the opening one.
+    """
+
+    def __init__(self, start: str = "") -> None:
+        self.has_closed_thinking = False
+        self._marks: thinking.Marks | None = None
+        self._head = self._last_chars = self._window = ""
+        self._unchecked: list[str] = []
+        self._unchecked_chars = 0
+        self.add(start)
+
+    @property
+    def thinks(self) -> bool:
+        """Whether the answer starts with thinking, finished or not."""
+        return self._marks is not None
+
+    @property
+    def is_thinking(self) -> bool:
+        return self.thinks and not self.has_closed_thinking
+
+    def add(self, piece: str) -> None:
+        if len(self._head) < _HEAD_CHARS:
+            self._head = (self._head + piece).lstrip()
+            self._marks = thinking.marks_of(self._head)
+        if not self.has_closed_thinking:
+            self._last_chars = self._last_chars[-_LONGEST_MARK:] + piece
+            self.has_closed_thinking = (self._marks or thinking.THINK).end in self._last_chars
+        self._unchecked.append(piece)
+        self._unchecked_chars += len(piece)
+
+    def loops(self, *, may_be_thinking: bool = False) -> bool:
+        """Whether the answer is in a certain loop. It is cheap enough to ask after each token."""
+        is_thinking = may_be_thinking or self.is_thinking
+        if self._unchecked_chars < max(_CHECK_EVERY_CHARS, len(self._window) // 32):  # a check reads the whole window
+            return False
+        self._window = (self._window + "".join(self._unchecked))[-_WINDOW_CHARS:]
+        self._unchecked, self._unchecked_chars = [], 0
+        return is_certain_loop(self._window, is_thinking=is_thinking)

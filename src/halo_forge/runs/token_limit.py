@@ -1,0 +1,156 @@
+"""Continues a stored run at a higher token limit. `halo_forge.store.reopening` edits its files.
+
+Every answer that was cut continues, even if it passed, so the result is that of a run with the higher limit. A cut
+sample is drawn again only if that reproduces its start. Otherwise long answers would get a second draw, and short ones
+would not.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from halo_forge.errors import EngineError, StoreError, quote_path
+from halo_forge.models.base import ContinuesAnswers, Engine, GenerationRequest, Sampler, SamplingSettings
+from halo_forge.results.token_limits import LIMIT_KEYS, MAX_TOKENS_GIVEN, TokenLimits
+from halo_forge.runs.pipeline import generate_requested
+from halo_forge.solvers.prompts import prompt_for
+from halo_forge.store import RunFiles
+from halo_forge.store.reopening import stored_samples
+from halo_forge.types import FinishReason, JSONObject, Problem, Sample, thinking
+
+_WHY_NEW_RUN = "and drawing it again would favour short answers; start a new run with another --output, or --fresh"
+
+
+@dataclass(frozen=True, slots=True)
+class HigherLimit:
+    """A rise of a stored run's token limit.
+
+    Attributes:
+        problems: those that are requested, by id.
+        closes_thinking: whether the engine has closed the thinking that used up the old ``--think-budget``.
+    """
+
+    old: TokenLimits
+    new: TokenLimits
+    problems: Mapping[str, Problem]
+    closes_thinking: bool = False
+
+    @classmethod
+    def between(cls, stored: JSONObject, requested: JSONObject, problems: Iterable[Problem]) -> HigherLimit | None:
+        """The rise between the settings of two runs, if there is one. An episode can't be continued within a reply."""
+        old, new = TokenLimits.of(stored), TokenLimits.of(requested)
+        if old is None or new is None or "agent" in stored["sampling"]:
+            return None
+        is_higher = new.max_tokens > old.max_tokens or new.total >= old.total
+        return cls(old, new, {problem.id: problem for problem in problems}) if is_higher and new != old else None
+
+    def start_of(self, sample: Sample) -> Sample | None:
+        """The part of a stored sample from which it continues; ``None`` if the sample stays as it is."""
+        budget = self.old.think_budget
+        if (
+            self.closes_thinking
+            and budget is not None
+            and budget != self.new.think_budget
+            and _thought(sample) >= budget
+        ):
+            return _before_closing(sample, budget)
+        is_cut = sample.finish_reason is FinishReason.LENGTH
+        return sample if is_cut and _has_room(sample, self._settings(self.new, sample)) else None
+
+    def check_all_fit(self, files: RunFiles) -> None:
+        """Raise `StoreError` if the new limits would have cut a stored answer. One may fall as the other rises."""
+        for sample in _all_samples(files):
+            old, new = (self._settings(limits, sample) for limits in (self.old, self.new))
+            tokens = min(sample.n_tokens or 0, old.max_total_tokens)
+            thought = min(_thought(sample), old.think_budget or tokens)
+            if tokens > new.token_limit(thinks=sample.thinks) or thought > (new.think_budget or thought):
+                what = f"its answer to '{sample.problem_id}' has {tokens:,} tokens already"
+                raise self._refusal(files, f"{what}; give a higher limit, or another --output")
+
+    def check_engine(self, files: RunFiles, engine: Engine | Sampler, settings: SamplingSettings) -> None:
+        """Raise `StoreError` unless `engine` can finish the cut answers."""
+        for start in filter(None, map(self.start_of, _all_samples(files))):
+            problem = self.problems.get(start.problem_id) or next(iter(self.problems.values()))
+            if not (_is_reproducible(engine, settings.of(problem)) or _continues(engine, settings, problem, start)):
+                raise self._refusal(files, _cannot_continue(engine, start))
+
+    def _settings(self, limits: TokenLimits, sample: Sample) -> SamplingSettings:
+        problem = self.problems.get(sample.problem_id)
+        return limits.settings if problem is None else limits.settings.of(problem)
+
+    def _refusal(self, files: RunFiles, why: str) -> StoreError:
+        return StoreError(f"{quote_path(str(files.result))} cannot continue at a token limit of {self.new}: {why}")
+
+
+def with_limits_of(stored: JSONObject, requested: JSONObject) -> JSONObject:
+    """The settings of a stored run, with the requested token limits."""
+    sampling = {key: value for key, value in stored["sampling"].items() if key not in LIMIT_KEYS}
+    sampling |= {key: value for key, value in requested["sampling"].items() if key in LIMIT_KEYS}
+    settings = {key: value for key, value in stored.items() if key != MAX_TOKENS_GIVEN}
+    return settings | {"sampling": sampling} | ({MAX_TOKENS_GIVEN: True} if MAX_TOKENS_GIVEN in requested else {})
+
+
+def generate_or_finish(
+    engine: Engine | Sampler,
+    settings: SamplingSettings,
+    sampler: Sampler,
+    requests: Iterable[GenerationRequest],
+    cancel: threading.Event,
+) -> Iterator[Sample]:
+    """Generate the requested samples. One that was cut is continued, or drawn again if that gives the same start."""
+    unchanged: list[Sample] = []
+
+    def for_engine() -> Iterator[GenerationRequest]:
+        for request in requests:
+            problem, cut = request.problem, request.cut
+            if cut is not None and not _has_room(cut, settings.of(problem)):  # its problem has a limit of its own
+                unchanged.append(cut)
+            elif cut is None or _continues(engine, settings, problem, cut):
+                yield request
+            elif _is_reproducible(engine, settings.of(problem)):
+                yield replace(request, cut=None)
+            else:
+                raise EngineError(_cannot_continue(engine, cut))
+
+    yield from generate_requested(sampler, for_engine(), cancel)
+    yield from unchanged
+
+
+def _continues(engine: Engine | Sampler, settings: SamplingSettings, problem: Problem, cut: Sample) -> bool:
+    is_known = bool(cut.n_tokens and (cut.text or cut.token_ids))
+    return is_known and isinstance(engine, ContinuesAnswers) and engine.can_continue(prompt_for(problem, settings))
+
+
+def _is_reproducible(engine: Engine | Sampler, settings: SamplingSettings) -> bool:
+    return settings.is_greedy or engine.info.deterministic
+
+
+def _cannot_continue(engine: Engine | Sampler, cut: Sample) -> str:
+    who = "the server" if engine.info.engine == "openai" else f"engine {engine.info.engine}"
+    return f"{who} cannot continue the answer to '{cut.problem_id}', {_WHY_NEW_RUN}"
+
+
+def _has_room(sample: Sample, settings: SamplingSettings) -> bool:
+    return (sample.n_tokens or 0) < settings.token_limit(thinks=sample.thinks)
+
+
+def _thought(sample: Sample) -> int:
+    """The tokens of a sample's thinking, or all its tokens if the server has not counted those."""
+    return (sample.think_tokens or sample.n_tokens or 0) if sample.thinks else 0
+
+
+def _before_closing(sample: Sample, budget: int) -> Sample:
+    """A sample up to where its budget closed the thinking. It is empty if that place is not known."""
+    marks = thinking.marks_of(sample.text)
+    if marks is None or sample.think_tokens is None:
+        return replace(sample, text="", reasoning=None, n_tokens=0, token_ids=None)
+    text = sample.text.partition(marks.between + marks.end)[0]
+    ids = sample.token_ids and sample.token_ids[:budget]
+    return replace(sample, text=text, n_tokens=budget, think_tokens=budget, token_ids=ids)
+
+
+def _all_samples(files: RunFiles) -> Iterator[Sample]:
+    tries = (files, *files.of_all_tries())
+    return (stored.sample for one in tries for stored in stored_samples(one, lambda _: True))
