@@ -10,6 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.models.transformers.engine import TransformersEngine
+from halo_forge.solvers.prompts import prompt_for
+from halo_forge.types import SamplingOverrides
+
 pytest.importorskip("trl", reason="training is not installed (trl)")
 
 import peft
@@ -86,19 +90,14 @@ def test_the_table_has_the_tested_families() -> None:
 )
 def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path: Path) -> None:
     row, base = table()[name], write_family(name, model_directory, tmp_path / "base")
-    runs = row["runs in `transformers`"] == "yes"
-    if runs:
-        assert not has_learned(answer_of(base, "transformers"))
-    else:
-        with pytest.raises(ModelError, match="engine transformers cannot run"):
-            answer_of(base, "transformers")
+    assert not has_learned(answer_of(base, "transformers"))
 
     figures = trained(base, tmp_path, BY_HEART)
     check_figures(figures)
     assert (", ".join(figures.layers), ", ".join(figures.frozen)) == (row["layers that learn"], row["frozen layers"])
     merged = tmp_path / FINAL_MODEL
     assert (merged / "preprocessor_config.json").exists() == ("vision" in figures.frozen)
-    for model in (merged, tmp_path / ADAPTER) if runs else ():
+    for model in (merged, tmp_path / ADAPTER):
         assert has_learned(answer_of(model, "transformers"))
 
     if row["GGUF writer"] == "converter":
@@ -116,6 +115,29 @@ def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path:
         [True] if name == "Olmo 3" else []
     )  # as the page says
     assert has_learned(answer_of(file, "llamacpp"))
+
+
+@pytest.mark.parametrize("name", [name for name, row in table().items() if row["runs in `transformers`"] == "slowly"])
+def test_a_batch_of_a_slow_family_has_the_greedy_texts_of_generate(
+    name: str, model_directory: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    base = write_family(name, model_directory, tmp_path)
+    limits = {"a": 3, "b": 5, "c": 12}  # the last answer is carried over to a second batch
+    problems = [
+        Problem(key, "Print seven. " * (13 - limit), Language.PYTHON, sampling=SamplingOverrides(max_tokens=limit))
+        for key, limit in limits.items()
+    ]
+    with closing(TransformersEngine(base, GREEDY, 400, dtype="float32")) as engine:
+        samples = SingleTurn(engine).generate([GenerationRequest(problem, 0, 1) for problem in problems], NEVER)
+        ours = {sample.problem_id: list(sample.token_ids) for sample in samples}
+    assert "runs through transformers' generate(), which is slower" in caplog.text
+
+    model = transformers.AutoModelForCausalLM.from_pretrained(base, dtype=torch.float32)
+    tokenizer = load_tokenizer(base, GREEDY)
+    for problem in problems:
+        prompt = tokenizer.encode(prompt_for(problem, GREEDY))
+        (theirs,) = model.generate(torch.tensor([prompt]), do_sample=False, max_new_tokens=limits[problem.id])
+        assert ours[problem.id] == theirs[len(prompt) :].tolist()
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ from support.histories import counting_history
 from support.serving import serving
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
-SIXTH, SEVENTH = "da57dca7", "d936599d"
+SIXTH, SEVENTH, EIGHTH = "da57dca7", "d936599d", "d5d0bd8a"
 AGAIN = "the stored samples are judged again"
 
 
@@ -177,6 +177,26 @@ def test_a_run_and_an_audit_of_version_1_1_are_recognised(old: CommandLine) -> N
     assert answer.status == 0, answer.err
     assert_whole(old, f"{SEVENTH}/stdin")
     assert "keep-0.audit.jsonl" in old("data", "check", "stdin.jsonl", "-o", f"{SEVENTH}/keep-0.5b").out
+
+
+def test_a_run_of_version_1_2_resumes_with_its_token_limit(old: CommandLine) -> None:
+    assert "the stored run keeps --max-tokens 512" in go_on(old, EIGHTH, "stdin.jsonl").err
+    assert_whole(old, f"{EIGHTH}/stdin")
+    assert old.json(f"{EIGHTH}/stdin.json")["run"]["sampling"]["max_tokens"] == 512
+
+
+@pytest.mark.engines("trl")
+def test_a_training_of_version_1_2_resumes_with_its_token_limit(old: CommandLine) -> None:
+    """It was killed when its only cycle started to train."""
+    before = old.lines(f"{EIGHTH}/training/cycle_1/samples.samples.jsonl")
+    options = (
+        f"--model {SEVENTH}/model --prompts {SEVENTH}/numbers.jsonl --cycles 1 --samples 2 --train-samples 4 "
+        "--per-problem 1 --dev-share 0 --epochs 2 --batch-size 1 --rank 2 --engine transformers --no-greedy-test"
+    )
+    answer = old("benchmark", "full", *options.split(), "--output", f"{EIGHTH}/training", timeout=800)
+    assert answer.status == 0, answer.err
+    assert old.lines(f"{EIGHTH}/training/cycle_1/samples.samples.jsonl") == before
+    assert old.json(f"{EIGHTH}/training/final.json")["run"]["sampling"]["max_tokens"] == 512
 
 
 @pytest.mark.engines("trl")

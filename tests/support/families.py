@@ -89,6 +89,14 @@ _MAMBA = {
     "moe_intermediate_size": 32,
     "moe_shared_expert_intermediate_size": 32,
 }
+_GRANITE_MAMBA = {
+    "layer_types": ["mamba", "attention"] * 2,
+    "mamba_n_heads": 8,
+    "mamba_d_state": 16,
+    "mamba_chunk_size": 16,
+    "num_local_experts": 0,
+    "shared_intermediate_size": 128,
+}
 _GLM_PREDICTION = {"num_nextn_predict_layers": 1}
 
 _VISION = {"hidden_size": 32, "intermediate_size": 32, "num_hidden_layers": 1, "num_attention_heads": 2}
@@ -171,6 +179,8 @@ FAMILIES = {
         "gemma4", _with_images(_GEMMA4 | _GEMMA4_EXPERTS, _GEMMA4_VISION), "gemma4_v2", _GEMMA4_TOKENS
     ),
     "Nemotron 3": Family("nemotron_h", _DENSE | _MAMBA, "nemotron_3_nano", f"{_THINK} {_UP_TO_A_MULTIPLE_OF_8}"),
+    "Granite 4 H": Family("granitemoehybrid", _PLAIN | _GRANITE_MAMBA, "smollm2"),
+    "LFM2": Family("lfm2", _PLAIN | {"layer_types": ["conv", "full_attention"] * 2}, "smollm2"),
 }
 
 

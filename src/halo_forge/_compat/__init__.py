@@ -141,6 +141,7 @@ MODULES = {
 """Maps a released module or package to its new name, which may itself have moved. Submodules move with a package."""
 
 NAMES = {
+    "runs.spec.AGENT_MAX_TOKENS": "models.base.ANSWER_TOKENS",
     "_util.lru.Recent": "_util.lru.LruCache",
     "models.base.AgentSettings": "solvers.base.AgentSettings",
     "models.base.AgentSupport": "models.base.Capabilities",

@@ -60,9 +60,10 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     ]
 
 
-def _token_limit_note(results: Sequence[Result]) -> Iterator[str]:
+def token_limits(results: Sequence[Result]) -> list[str]:
+    """A note if the results have different token limits."""
     limits = {result.path: str(limits) for result in results if (limits := TokenLimits.of(result.run))}
-    yield from _if_different("the token limits differ (max tokens)", limits)
+    return list(_if_different("the token limits differ (max tokens)", limits))
 
 
 def remarks(results: Sequence[Result]) -> list[str]:
@@ -71,7 +72,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
-        *_token_limit_note(results),
+        *token_limits(results),
         *_same_weights_notes(results),
         *_protocol_warning(_written_by_us(results)),
         *_prompt_revision_warning(prompted),

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from halo_forge.models.base import ANSWER_TOKENS, SHORT_LIMIT, SamplingSettings
 from halo_forge.models.messages import as_object
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats import MORE_THINKING_ADVICE, caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject
 from halo_forge.types.thinking import THINKING_TOKENS, advised_budget
@@ -61,14 +61,10 @@ def higher_limit(result: Result) -> dict[str, str]:
     """The option, with its value, that finishes a result's cut answers. It gives at least the default room."""
     limits = TokenLimits.of(result.run)
     assert limits is not None
-    is_thinking_cut = any(caveat.kind == "only_reasoning" for caveat in caveats_of(result))
-    if is_thinking_cut:
-        return {"--think-budget": str(advised_budget(limits.total))} if limits.think_budget else _with_thinking(limits)
-    thinks = bool(result.tokens.thinking or result.setting("model", "thinking"))
-    if thinks and limits.think_budget is None:
-        return _with_thinking(limits)
+    cut_thinking = next((caveat for caveat in caveats_of(result) if caveat.kind == "only_reasoning"), None)
+    if cut_thinking is not None and cut_thinking.advice == MORE_THINKING_ADVICE:
+        return {"--think-budget": str(advised_budget(limits.total))}
+    thinks = cut_thinking or result.tokens.thinking or result.setting("model", "thinking")
+    if thinks and limits.think_budget is None:  # the option then limits the thinking too
+        return {"--max-tokens": str(max(ANSWER_TOKENS + THINKING_TOKENS, 2 * limits.total))}
     return {"--max-tokens": str(max(ANSWER_TOKENS, 2 * limits.max_tokens))}
-
-
-def _with_thinking(limits: TokenLimits) -> dict[str, str]:
-    return {"--max-tokens": str(max(ANSWER_TOKENS + THINKING_TOKENS, 2 * limits.total))}

@@ -18,10 +18,12 @@ def warn_on_truncated_thinking(
     listener: Listener,
     *,
     is_chat: Callable[[], bool] = lambda: True,
+    needs_fresh: bool = False,
 ) -> Iterator[Sample]:
     """Yield from `generate()`, and tell `listener` once if many samples reach the token `limit` while they think.
 
-    `is_chat` is asked only then, because a server may have refused chat prompts in the meantime.
+    `is_chat` is asked only then, because a server may have refused chat prompts in the meantime. A training
+    `needs_fresh`, since it keeps its limit.
     """
     cut = 0  # the number of samples that were truncated while thinking
     has_warned = False
@@ -29,9 +31,10 @@ def warn_on_truncated_thinking(
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             has_warned, tokens = True, advised_budget(limit)
-            options = f"--think-budget {tokens}"
+            fresh = " --fresh" if needs_fresh else ""
+            options = f"--think-budget {tokens}{fresh}"
             if not is_chat():  # a budget needs chat prompts
-                options = f"--max-tokens {tokens} (if a problem has its own max_tokens, raise that)"
+                options = f"--max-tokens {tokens}{fresh} (if a problem has its own max_tokens, raise that)"
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
             listener(Note(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}", alarming=True))
         yield sample

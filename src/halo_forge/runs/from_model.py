@@ -77,7 +77,7 @@ from halo_forge.runs.resume import (
     stored_prompt_revision,
 )
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import RunSpec, StageSpec
+from halo_forge.runs.spec import PhaseSpec, RunSpec, StageSpec
 from halo_forge.runs.token_limit import HigherLimit, generate_or_finish
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.base import SolverSession
@@ -475,8 +475,20 @@ class FromModel:
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 generate = partial(self._generate, store, judging, sampler, self._missing(judging.problems, store))
                 limit = longest_answer(judging.problems.problems, self._sampling)
-                generate = partial(warn_on_truncated_thinking, generate, limit, self._listener, is_chat=self._is_chat)
-                if limit > SHORT_LIMIT and self._solver.agent is None and not store.cut:
+                generate = partial(
+                    warn_on_truncated_thinking,
+                    generate,
+                    limit,
+                    self._listener,
+                    is_chat=self._is_chat,
+                    needs_fresh=isinstance(self._spec, PhaseSpec),
+                )
+                if (
+                    limit > SHORT_LIMIT
+                    and self._solver.agent is None
+                    and not store.cut
+                    and self._model.engine != "scripted"
+                ):
                     generate = partial(self._forecast(store, judging, counts).announced, generate, self._listener)
             backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries

@@ -20,6 +20,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, field_validator, model_validator
 
+from halo_forge import _compat
 from halo_forge.answers.protocols import find_protocol
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import UserError, option_of
@@ -458,3 +459,6 @@ class ChatTestSpec(PhaseSpec, frozen=True):
 
     def sampling_settings(self) -> SamplingSettings:
         return replace(super().sampling_settings(), needs_chat="--tries")
+
+
+__getattr__ = _compat.moved_names(__name__)

@@ -38,7 +38,7 @@ def test_the_same_settings_are_comparable() -> None:
         ("limits", "cpu_s", 2, "time limit (CPU seconds): 5 in a.json, 2 in b.json"),
         ("limits", "memory_mb", 64, "memory limit (MB): 512 in a.json, 64 in b.json"),
         ("limits", "processes", 1, ""),
-        ("sampling", "max_tokens", 1024, "max tokens: 512 in a.json, 1024 in b.json"),
+        ("sampling", "max_tokens", 1024, ""),
         ("sandbox", "tier", "unsafe", "sandbox: strict in a.json, unsafe in b.json"),
         ("compile_flags", None, ["-O0"], 'compiler flags: null in a.json, ["-O0"] in b.json'),
         ("sampling", "seed", 7, ""),

@@ -61,7 +61,7 @@ def test_every_format_has_the_table() -> None:
 def test_token_limits_may_differ_but_judging_may_not() -> None:
     thinker = {"sampling": {**RUN["sampling"], "max_tokens": 8192}}
     board = board_of([*GRID, cell("t", "x", 1, run=thinker)])
-    assert board.remarks == ("x: the token limits differ (max tokens): 512 in a, b and c, 8192 in t",)
+    assert board.remarks == ("x: the token limits differ (max tokens): 512 in a, b and c, 8,192 in t",)
     odd = [*GRID, cell("t", "y", 1, total=39)]
     with pytest.raises(UserError, match="not comparable: y: different problems"):
         compare(odd)

@@ -184,8 +184,9 @@ def test_more_tries_are_advised_only_if_a_run_can_have_them() -> None:
         side_by_side([measured("a"), measured("b")], tries=21)
 
 
-def test_token_limits_are_an_obstacle_or_only_a_note() -> None:
-    results = [measured("a"), measured("b", sampling(max_tokens=99))]
+def test_token_limits_are_an_obstacle_for_agents_or_only_a_note() -> None:
+    agent = {"format": "tools"}
+    results = [measured("a", sampling(agent=agent)), measured("b", sampling(agent=agent, max_tokens=99))]
     assert obstacles(results) == ["max tokens: 512 in a.json, 99 in b.json"]
     assert obstacles(results, any_token_limit=True) == []
     assert token_limits(results) == ["the token limits differ (max tokens): 512 in a.json, 99 in b.json"]

@@ -32,7 +32,7 @@ def of_directory(place: Path, config: object, **given: Any) -> SamplingSettings:
 
 
 def test_settings_that_change_nothing_leave_the_identity_of_earlier_runs() -> None:
-    off = RunSettings(top_k=0, min_p=0, presence_penalty=0, repetition_penalty=1).sampling_settings()
+    off = RunSettings(max_tokens=512, top_k=0, min_p=0, presence_penalty=0, repetition_penalty=1).sampling_settings()
     assert off.identity() == {
         "temperature": 0.7,
         "top_p": 0.95,
@@ -108,4 +108,4 @@ def test_cut_thinking_is_told_once_and_early(cut_every: int, told: str | None) -
     events: list[Event] = []
     assert list(warn_on_truncated_thinking(lambda: iter(samples), 512, events.append)) == samples
     assert len(events) == (told is not None)
-    assert all(str(told) in str(event) and "--think-budget 8192" in str(event) for event in events)
+    assert all(str(told) in str(event) and "--think-budget 32768" in str(event) for event in events)

@@ -520,7 +520,10 @@ def test_a_higher_token_limit_is_the_next_step_only_if_it_applies(own_limit: int
     cut = all_right(outcome=Outcome.COMPILE_ERROR, text="```cpp\nint main(", finish_reason=FinishReason.LENGTH)
     found = result(cut, problems, max_tokens=512)
     found = found.model_copy(update={"path": "r.json", "run": found.run | {"samples": 2}})
-    assert ("let it write more" in dict(next_steps(found, "halo-forge", str, has_page=True))) is is_suggested
+    assert (
+        "finish the answers that were cut; the others are kept"
+        in dict(next_steps(found, "halo-forge", str, has_page=True))
+    ) is is_suggested
 
 
 @pytest.mark.parametrize(

@@ -119,7 +119,7 @@ def test_the_judge_takes_no_keyword_that_removes_its_sandbox() -> None:
 
 @pytest.mark.parametrize("name", OF_SAMPLING)
 def test_a_setting_of_sampling_is_recorded_resumed_and_compared(name: str) -> None:
-    specs = [RunSpec(prompts="demo", model="m", **settings) for settings in ({}, changed(name))]
+    specs = [RunSpec(prompts="demo", model="m", **{"max_tokens": 99} | settings) for settings in ({}, changed(name))]
     records = [json.loads(json.dumps(spec.sampling_settings().identity())) for spec in specs]
     runs = [RUN | {"halo_forge": __version__, "sampling": record} for record in records]
     assert len(run_differences(*runs)) == 1

@@ -135,7 +135,7 @@ def test_a_run_grows_by_problems_and_samples_and_a_part_of_it_can_be_asked_for()
     assert passes(grown) == {"a": (2, 2), "b": (2, 1)}
     assert events.notes == [ENGINE, "resuming: 1 of 4 samples are there"]
     assert events.counts() == [(4, 1, 1), (4, 4, 4)]
-    assert (events.plan.generated, events.plan.judged, events.plan.completion_tokens) == (1, 1, 3 * 512)
+    assert (events.plan.generated, events.plan.judged, events.plan.completion_tokens) == (1, 1, 3 * 36_864)
     assert [line["times"]["generation_session"] for line in read_lines("r.samples.jsonl")] == [0, 1, 1, 1]
     assert [line["id"] for line in read_lines("r.problems.jsonl")] == ["a", "b"]
 

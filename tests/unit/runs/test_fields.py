@@ -222,7 +222,7 @@ def test_fill_in_the_middle_has_raw_prompts_and_short_answers_for_single_lines()
         return adapted.max_tokens
 
     assert (max_tokens(GAP, agent=False), max_tokens(GAP, max_tokens=9)) == (64, 9)
-    assert max_tokens(GAP, replace(GAP, solution="1\n2")) is max_tokens(replace(GAP, solution=None)) is None
+    assert max_tokens(GAP, replace(GAP, solution="1\n2")) == max_tokens(replace(GAP, solution=None)) == 512
     plain = replace(GAP, id="plain", suffix=None)
     assert refusal(max_tokens, GAP, plain).startswith("problem 'plain' has no suffix, and others have one; give it one")
     assert refusal(max_tokens, plain, fim_template="qwen").startswith("--fim-template is for problems with a suffix")

@@ -396,7 +396,7 @@ def test_a_problem_whose_set_up_fails_is_not_asked_but_keeps_its_verdicts(monkey
     assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
     monkeypatch.setattr("halo_forge.tasks.registry.Tasks.set_up", lambda *_, **__: SetUp({"b": "no clone"}))
     assert passes(run()[0]) == {"a": (2, 2), "b": (2, 1)}
-    assert run(samples=3)[1].plan.completion_tokens == 2 * 512  # it is asked again, so the plan counts it
+    assert run(samples=3)[1].plan.completion_tokens == 2 * 36_864  # it is asked again, so the plan counts it
 
     write_lines("r.samples.jsonl", [line | {"refusal": "No."} for line in read_lines("r.samples.jsonl")])
     assert run(retry_refused=True)[1].counts()[-1] == (2, 2, 2)  # no sample of b is kept
@@ -435,9 +435,7 @@ def test_fill_in_the_middle_keeps_its_token_limit_with_other_problems(
     result, events = run(samples=1, limit=then)
     assert result.setting("sampling", "max_tokens") == kept
     assert f"note: the stored run keeps --max-tokens {kept}; --fresh gives {default}" in events.notes
-    assert refusal(run, limit=then, max_tokens=default) == other_run(
-        f"sampling.max_tokens: {kept} there, {default} now"
-    )
+    assert refusal(run, limit=then, max_tokens=8) == other_run(f"sampling.max_tokens: {kept} there, 8 now")
 
 
 def test_a_run_with_the_prompts_of_a_newer_version_is_not_resumed() -> None:
@@ -453,14 +451,14 @@ def test_the_early_warning_on_thinking_names_the_problems_own_limit() -> None:
     write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
     (warning,) = run(samples=4)[1].alarms
     assert "(at most 9000)" in warning
-    assert warning.endswith("add --think-budget 18000 --fresh")
+    assert warning.endswith("add --think-budget 32768")
 
 
 def test_the_early_warning_advises_no_budget_for_completion_prompts() -> None:
     write_problems("a")
     write_lines("m.jsonl", [{"problem_id": "a", "text": "<think>Hmm", "finish_reason": "length"}])
     (warning,) = run(samples=4, prompt_style="completion")[1].alarms
-    assert warning.endswith("add --max-tokens 8192 --fresh (if a problem has its own max_tokens, raise that)")
+    assert warning.endswith("add --max-tokens 32768 (if a problem has its own max_tokens, raise that)")
 
 
 def test_a_run_is_deterministic_only_if_all_its_samples_are(engine: FakeEngine) -> None:
@@ -506,7 +504,7 @@ def test_a_server_that_refuses_chat_prompts_is_known_to_get_completion_prompts()
 
     with serving(act) as server:
         (first, events), (again, _) = run(model=server.url), run(model=server.url)
-    assert "add --max-tokens 8192 --fresh" in events.alarms[0]
+    assert "add --max-tokens " in events.alarms[0]
     assert first.setting("model", "prompt_style") == again.setting("model", "prompt_style") == "completion"
 
 

@@ -378,7 +378,7 @@ def test_all_shards_have_the_token_limit_of_the_whole_set() -> None:
     write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in "ab"))
     write_answers(a=["ok"], b=["ok"])
     run_shards(samples=1, fim_template="qwen")
-    assert merged().setting("sampling", "max_tokens") == spec().sampling_settings().max_tokens
+    assert merged().setting("sampling", "max_tokens") == 512
 
 
 @pytest.mark.parametrize("in_set_up", [False, True])

@@ -253,11 +253,11 @@ def test_a_stored_later_try_is_not_planned_again_though_it_needs_a_verdict() -> 
     write_answers(a=[NO_CODE], b=[RIGHT])
     run(samples=1, tries=2)
     assert plan(samples=1, tries=2).completion_tokens == 0
-    assert plan(samples=1, tries=2, rejudge=True).completion_tokens == 512  # b may fail now
+    assert plan(samples=1, tries=2, rejudge=True).completion_tokens == 36_864  # b may fail now
 
     requeue_judged(RunFiles.of(Path("r.json")).of_try(Feedback.ERRORS, 2))  # as if stopped before its verdict
-    assert plan(samples=1, tries=3).completion_tokens == 512
-    assert run(samples=1, tries=2, rejudge=True)[1].plan.completion_tokens == 512
+    assert plan(samples=1, tries=3).completion_tokens == 36_864
+    assert run(samples=1, tries=2, rejudge=True)[1].plan.completion_tokens == 36_864
 
 
 @pytest.mark.usefixtures("folder")

@@ -39,7 +39,7 @@ def test_a_metric_keeps_the_digits_of_its_threshold() -> None:
 
 
 def test_the_user_comes_before_the_protocol_and_that_before_the_defaults() -> None:
-    assert spec().sampling_settings() == SamplingSettings()
+    assert spec().sampling_settings() == SamplingSettings(max_tokens=4096, think_room=32_768)
     given = spec(protocol="evalplus", top_p=0.5, seed=0)
     found = given.sampling_settings()
     assert (found.top_p, found.temperature, found.max_tokens, given.samples_each) == (0.5, 0.0, 768, 1)

@@ -83,7 +83,7 @@ def test_tries_can_be_added_to_a_finished_run() -> None:
     lines = [("a", 1, RIGHT), ("b", 1, WRONG), ("b", 2, RIGHT)]
     write_lines("m.jsonl", [{"problem_id": name, "try": n, "text": text, **counts} for name, n, text in lines])
     run(samples=1)
-    assert plan(samples=1, tries=3).completion_tokens == 2 * 512  # two more tries of b
+    assert plan(samples=1, tries=3).completion_tokens == 2 * 36_864  # two more tries of b
 
     result, events = run(samples=1, tries=3, price_in=1e5, price_out=2e5)
     assert events.of(Waiting) == [Waiting("finding the errors of 1 sample")]

@@ -13,7 +13,6 @@ from halo_forge.errors import ModelError, ProblemFileError, UserError
 from halo_forge.models.llamacpp.engine import _TOOL_ADVICE
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.results.raft_run import Dropped
-from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.training.episodes import episode_conversations
@@ -44,7 +43,7 @@ def test_an_agent_has_the_defaults_of_a_single_run_and_its_teacher_works_like_it
     chosen = spec(max_steps=4, teacher="big")
     settings, teacher = chosen.phase_settings(), chosen.chosen_teacher()
     assert settings == spec(max_steps=4, agent=True).phase_settings()
-    assert (settings.sampling_settings().max_tokens, chosen.test_samples) == (AGENT_MAX_TOKENS, 1)
+    assert (settings.sampling_settings().max_tokens, chosen.test_samples) == (4096, 1)
     assert teacher is not None
     assert (teacher.settings.agent, teacher.settings.max_steps) == (True, 4)
 

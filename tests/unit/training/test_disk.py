@@ -134,13 +134,14 @@ def test_a_disk_without_room_for_the_adapters_copy_is_reported_and_the_weights_s
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ({"think_budget": 8000, "train_gpus": 4}, "for 2 examples of 8,"),
-        ({"teacher": "big", "teacher_option": ["max-tokens=4000"]}, "for 4 examples of 4,"),
-        ({"max_tokens": 3000, "tries": 2}, "for 4 examples of [67],"),
-        ({"max_tokens": 30_000}, "for 4 examples of 10,000 "),
+        ({"think_budget": 8000, "train_gpus": 4}, "for 2 examples of 3,"),
+        ({"teacher": "big", "teacher_option": ["thinking=on"]}, "for 4 examples of 3,"),
+        ({"max_tokens": 3000, "tries": 2}, "for 4 examples of [12],"),
+        ({"think_budget": 8000, "tries": 4}, "for 4 examples of 10,000 "),
+        ({}, r"for 4 examples of \d{3} tokens at once; longer ones need more"),
     ],
 )
-def test_the_memory_note_has_the_longest_examples_of_one_gpu(
+def test_the_memory_note_has_the_usual_examples_of_one_gpu(
     monkeypatch: pytest.MonkeyPatch, options: dict[str, Any], expected: str
 ) -> None:
     monkeypatch.setattr(preview, "training_memory", lambda base, tokens: (GB, GB))  # these need transformers
@@ -159,4 +160,4 @@ def test_the_longest_example_has_a_template_and_may_be_a_reference(
     spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, max_tokens=10, references=references)
     plan = execute._plan(spec, Path(), execute._choose_problems(spec, ignore))
     problem = Problem("a", "Add.", Language.PYTHON, solution="x = 1\n" * 800)
-    assert preview._longest_example(plan, [problem]) in tokens
+    assert preview._long_example(plan, [problem]) in tokens

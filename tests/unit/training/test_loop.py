@@ -991,7 +991,7 @@ def test_a_teacher_whose_thinking_is_cut_is_advised_its_own_option(tmp_path: Pat
     events, teacher = Events(), Teacher(f"scripted:{answers}", RunSettings(workers=1, hardware_metrics=False))
     sampling = replace(runner(replace(PLAN, train_prompts=str(problems)), tmp_path), listener=events)
     sampling.sample_teacher(teacher, PromptStyle.CHAT, ids, tmp_path / "r.json", None)
-    assert events.alarms[-1].endswith("add --teacher-option think-budget=8192 --fresh")
+    assert events.alarms[-1].endswith("add --teacher-option think-budget=73728 --fresh")
     (finished,) = events.of(Finished)
     assert finished.result.warnings[0].endswith("allow more with --teacher-option think-budget.")
 

@@ -125,7 +125,7 @@ def test_an_exports_check_is_validated_before_the_conversion(options: dict[str, 
 
 def test_a_checks_tries_and_prompt_revision_stay_out_of_the_modelfile() -> None:
     check = ExportCheck.of("demo", {"margin": 50, "tries": 2, "prompt_revision": 1, "temperature": 0.2})
-    assert check.modelfile_settings() == SamplingSettings(temperature=0.2)
+    assert check.modelfile_settings() == SamplingSettings(temperature=0.2, max_tokens=4096, think_room=32_768)
 
 
 def test_an_export_claims_only_the_files_that_it_has_converted(tmp_path: Path) -> None:

@@ -62,7 +62,7 @@ def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_t
     student = {"engine": "transformers", "thinking": False, "system_prompt": "Hi", "time_limit": 2, "tries": 2}
     teacher = RaftSettings(teacher="big", teacher_option=options, **student).chosen_teacher()
     assert teacher is not None
-    own = {"temperature": 0.8, "max_tokens": 512, "think_budget": 900, "request_field": {"a": 1, "b": 2}}
+    own = {"temperature": 0.8, "think_budget": 900, "request_field": {"a": 1, "b": 2}}
     assert teacher.settings.given() == {"system_prompt": "Hi", "time_limit": 2, "tries": 2, "concurrency": 2, **own}
     assert teacher.identity() == {"model": "big", **own}
 

@@ -132,10 +132,10 @@ class LlamaCppEngine:
         self.prompt_choice = self._prompts.choice
         self._style = self.prompt_choice.style
         # A conversation keeps its slot, and the user's build takes a budget only for a whole answer.
-        self._can_continue = not settings.reuses_prompts and (build.is_pinned or settings.think_budget is None)
+        can_grow = not settings.reuses_prompts and (build.is_pinned or settings.think_budget is None)
         first_answer = ANSWER_TOKENS if self.prompt_choice.thinking else SHORT_LIMIT
         first_context = min(self._context, prompting.max_sequence_length(longest_prompt, settings, first_answer))
-        context = first_context if self._can_continue and options.context is None else self._context
+        context = first_context if can_grow and options.context is None else self._context
         self._plan = self._with_context(ServerPlan(path, options=server_options, gpus=gpus), context)
         # Whether to keep a token's logits independent of the batch. It is cheap, so non-deterministic models do it too.
         self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
@@ -174,7 +174,7 @@ class LlamaCppEngine:
         return self._plan.context < self._context
 
     def can_continue(self, prompt: Prompt) -> bool:
-        return self._can_continue
+        return True
 
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return fim.in_vocabulary(texts, {token.decode(errors="replace") for token in self._vocabulary})

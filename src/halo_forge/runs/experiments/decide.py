@@ -351,15 +351,13 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     if "sampling" in result.run and other.is_agent != is_agent(result):
         reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
         raise UserError(f"{path} was measured with {reason}")
-    limits = TokenLimits.of(result.run)
-    if (
-        limits is None
-        or callable(other.model)
-        or not (other.is_agent or (limits.is_chosen and not limits.is_former_default))
-    ):
+    limits, tokens = TokenLimits.of(result.run), other.sampling_settings().max_tokens
+    if limits is None or callable(other.model) or limits.max_tokens == tokens:
         return
-    if limits.max_tokens != other.sampling_settings().max_tokens:
-        raise UserError(f"{path} was measured with another token limit; give --max-tokens {limits.max_tokens}")
+    is_default = limits.is_former_default or not limits.is_chosen
+    if other.is_agent or not is_default or tokens < limits.max_tokens:  # a default is no reason to cut the other model
+        advice = "leave --max-tokens out" if limits.think_room else f"give --max-tokens {limits.max_tokens}"
+        raise UserError(f"{path} was measured with another token limit; {advice}")
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:

@@ -41,7 +41,7 @@ def why_nothing_was_kept(
     reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
     message = f"no sample was kept ({reasons}), so there is nothing to learn from"
     if cause := mostly_cut(candidates):
-        return f"{message}: {cause}; {higher_limit_advice(plan)}"
+        message += f": {cause}; {higher_limit_advice(plan)}"
     looser_rules = {  # those that keep only correct samples come first
         "--solved-above 1": replace(plan.rules, solved_above=1.0),
         "--references unsolved": replace(plan.rules, references=References.UNSOLVED),
@@ -52,8 +52,11 @@ def why_nothing_was_kept(
         if kept_count := len(select_with(rules).kept):
             remedy = plan.training.remedy(kept_count, plan.processes)
             all_options = options if remedy is None else f"{options} {remedy}"
-            return f"{message}; resume the run (without --fresh) with {all_options}"
+            if not (cause and remedy):  # a smaller batch is no remedy for cut answers
+                return f"{message}; {'or ' if cause else ''}resume the run (without --fresh) with {all_options}"
 
+    if cause:
+        return message
     if any(candidate.verdict.passed and _reached_limit(candidate.sample) for candidate in candidates):
         return f"{message}; {higher_limit_advice(plan)}"
     if Dropped.NOT_GOOD_ENOUGH in dropped:

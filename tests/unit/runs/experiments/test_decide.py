@@ -275,7 +275,7 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
         ({"output": "."}, "--output would replace bad.json, which is an input; choose another --output"),
         ({"tries": 2}, "--tries needs two models, and bad.json is a result; give its model, or use benchmark compare"),
         ({"max_steps": 3}, "bad.json was measured with single answers; give --no-agent and no agent option"),
-        ({"max_tokens": 9}, "bad.json was measured with another token limit; give --max-tokens 512"),
+        ({"max_tokens": 9}, "bad.json was measured with another token limit; leave --max-tokens out"),
     ]:
         assert refusal(planned, "bad.json", GOOD, **settings) == message
 
@@ -659,7 +659,7 @@ def test_all_looks_have_the_token_limit_of_the_whole_set(monkeypatch: pytest.Mon
     monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
     decided(BAD, SAME, fim_template="qwen", output="d")
     assert read_json("d/bad.json")["total"] == 8
-    assert read_json("d/bad.json")["run"]["sampling"]["max_tokens"] == options().sampling_settings().max_tokens
+    assert read_json("d/bad.json")["run"]["sampling"]["max_tokens"] == 512
 
 
 def test_a_part_of_a_stored_result_keeps_its_groups_for_the_intervals() -> None:
