@@ -11,7 +11,7 @@ PIP := $(BIN)/python -m pip --disable-pip-version-check
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
 	$(BIN)/halo-forge benchmark run --model smollm2-135m --prompts composed --limit 8 --samples 2 --k 1,2 \
-		--max-tokens 96 --output results/first.json
+		--output results/first.json
 	@echo
 	@echo "halo-forge is in $(VENV): 'source $(BIN)/activate' makes the command known to this shell."
 

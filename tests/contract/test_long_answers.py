@@ -39,7 +39,7 @@ def test_llama_cpp_continues_a_greedy_answer(model_path: Path) -> None:
 
 
 def test_llama_cpp_ends_a_loop(model_path: Path, tmp_path: Path) -> None:
-    file = talkative_gguf(model_path, tmp_path / "m.gguf", {"": {"X": 1.0}}, {"X": "again"}, settings=LONG_CONTEXT)
+    file = talkative_gguf(model_path, tmp_path / "m.gguf", {"": {"again": 1.0}}, {"X": "again"}, settings=LONG_CONTEXT)
     (sample,) = samples_of(llama(file, SamplingSettings(max_tokens=4096)))
     assert sample.finish_reason is FinishReason.LOOP
     assert sample.n_tokens < 300

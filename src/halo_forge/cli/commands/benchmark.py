@@ -16,7 +16,7 @@ OutputFormat = Literal["table", "json", "csv", "markdown", "latex"]
 # The suggested first command. It shows results within a minute on two CPUs.
 FIRST_RUN = """\
   halo-forge benchmark run --model smollm2-135m --prompts composed \\
-      --limit 8 --samples 2 --max-tokens 96
+      --limit 8 --samples 2
 """
 
 _RUN_HELP = f"""\
