@@ -8,16 +8,23 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
-from halo_forge.runs.from_file import FromFile
-from halo_forge.runs.from_model import FromModel
+from halo_forge.models.preview import missing_download
+from halo_forge.runs.from_file import FileWork, FromFile
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.model_plan import Planner
+from halo_forge.runs.model_request import ModelRequest
+from halo_forge.runs.model_work import ModelWork
+from halo_forge.runs.opened_model import open_model
 from halo_forge.runs.outputs import Outputs, check_writable, declare_named_output
+from halo_forge.runs.planning import Workload
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
+from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download, DryRun, RunPlan
@@ -29,28 +36,38 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
     chosen = choose_problems(spec)
     if spec.samples_file is not None:
         return DryRun((_scoring_plan(spec, chosen, listener, cancel),), ())
-    source = FromModel(spec, chosen, listener, cancel)
+    request = ModelRequest.of(spec, chosen, listener)
     with open_judging(chosen.problems, spec, listener, cancel, dry_run=True) as judging:
-        run = check_and_plan(source, spec, chosen, judging)
-        return DryRun((run,), (source.workload(judging.problems).precision(chosen.problems.name),))
+        run, workload = check_and_plan(request, judging, listener, cancel)
+        return DryRun((run,), (workload.precision(chosen.problems.name),))
 
 
-def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
-    """Check a run's model, its files and its stored samples, and return its plan."""
-    download = source.missing_download()
-    if download is not None or source.has_plugin_engine():  # opening a plug-in's engine may have side effects
-        check_outputs(spec, source.output, chosen)
-        source.check(judging)
-        run = source.plan(judging.problems)
-    else:
-        with source.open(dry_run=True):
-            source.reject_unfit_agent(judging)
-            judging = source.drop_oversized_problems(judging, dry_run=True)
-            check_outputs(spec, source.output, chosen)
-            source.check_without_generating(judging)
-            run = source.plan(judging.problems)
-    run = with_downloads(run, [] if download is None else [download])
-    return _add_judging_set_up(run, judging.problems.problems, spec, judging)
+def check_and_plan(
+    request: ModelRequest, judging: Judging, listener: Listener, cancel: threading.Event
+) -> tuple[RunPlan, Workload]:
+    """Check a run's model, its files and its stored samples. Returns its plan, and the samples that it asks for."""
+    download = missing_download(request.source)
+    if download is not None or request.has_plugin_engine:  # opening a plug-in's engine may have side effects
+        check_outputs(request.spec, request.output, request.chosen)
+        request.check(judging)
+        return _plan(Planner(request), judging, downloads=[] if download is None else [download])
+
+    with open_model(request, listener, cancel, dry_run=True) as model:
+        model.announce(listener)
+        check_outputs(request.spec, model.request.output, request.chosen)
+        work = ModelWork.of(model, judging, listener, cancel=None)
+        work.resumption.check()
+        warnings = request.solver.check(model.engine, partial(AgentWorkspaces, judging.tasks))
+        return _plan(Planner(model.request, model.engine), work.judging, warnings=[*warnings, work.changes.warning])
+
+
+def _plan(
+    planner: Planner, judging: Judging, *, downloads: Sequence[Download] = (), warnings: Sequence[str | None] = ()
+) -> tuple[RunPlan, Workload]:
+    problems = judging.problems
+    run = planner.plan(problems)
+    run = with_downloads(replace(run, warnings=(*run.warnings, *filter(None, warnings))), list(downloads))
+    return _add_judging_set_up(run, problems.problems, planner.request.spec, judging), planner.workload(problems)
 
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
@@ -58,7 +75,7 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     counts = source.counts()
     with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=counts) as judging:
         check_outputs(spec, source.output, chosen)
-        resumption = source.resumption({**source.settings(), **judging.identity()}, judging.problems)
+        resumption = FileWork.of(source, spec, chosen, judging).resumption
         resumption.check()
         problems = [problem for problem in judging.problems.problems if problem.id in counts]
         judgeable = {problem.id: counts[problem.id] for problem in problems if problem.fault is None}

@@ -1,4 +1,4 @@
-"""Supplies a run with existing samples from a file or folder. `execute` uses `FromFile` like `FromModel`."""
+"""Supplies a run with existing samples from a file or folder."""
 
 from __future__ import annotations
 
@@ -8,24 +8,26 @@ import re
 import threading
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
-from halo_forge.errors import SampleFileError, StoreError
+from halo_forge.errors import SampleFileError, StoreError, pluralise
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.samples import RawSample, count_samples, raw_samples, read_samples
-from halo_forge.results.swe_bench import MODEL_KEY
+from halo_forge.results.swe_bench import MODEL_KEY, instance_ids
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems
-from halo_forge.runs.judging import Judging, RemainingWork
-from halo_forge.runs.outputs import result_file, to_human_eval
+from halo_forge.runs.judging import Judging, RemainingWork, judge_all
+from halo_forge.runs.outputs import Outputs, result_file, to_human_eval
 from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
 from halo_forge.store.ownership import read_document
@@ -75,7 +77,7 @@ class FromFile:
         self._stored_count = self._count_of_last_session()
         self._counted_samples = self._stored_count or CountedSamples.count(self._path, self._problems, chosen.selection)
         self.scope = Scope({problem.id for problem in self._problems.problems})
-        self.wanted = self.total = self._counted_samples.total
+        self.total = self._counted_samples.total
 
     def _count_of_last_session(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
@@ -86,6 +88,7 @@ class FromFile:
                 return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
+    @cached_property
     def answered(self) -> set[str] | None:
         """The ids of the problems with a sample. ``None`` if the set has no projects, to save reading a huge file."""
         return set(self.counts()) if any(problem.is_tree for problem in self._problems.problems) else None
@@ -136,7 +139,7 @@ class FromFile:
         )
 
     @contextlib.contextmanager
-    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
+    def unjudged(self, store: RunStore, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
         store.ensure_writable()
         samples = read_samples(self._path, self._selection, store.judged_keys)
@@ -159,7 +162,7 @@ class FromFile:
         samples = raw_samples(self._path, self._selection)
         return islice((raw for raw in samples if self.scope.has(raw.sample.key)), self.total)
 
-    def description(self, store: RunStore) -> JSONObject:
+    def description(self) -> JSONObject:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""
         described = {"name": _model_of_run(self._path) or _model_of_run(os.path.realpath(self._path)) or self._name}
         if predicted_by := next(iter(self.model_names.values()), None):
@@ -181,3 +184,45 @@ class FromFile:
         verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in store.read_judged()}
         for raw in self._raw_samples():
             yield {**raw.record, **verdicts[raw.sample.key]}
+
+
+@dataclass(frozen=True, kw_only=True)
+class FileWork(RunWork):
+    """The remaining work on a file of samples."""
+
+    file: FromFile
+
+    @classmethod
+    def of(cls, file: FromFile, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> FileWork:
+        settings = {**file.settings(), **judging.identity(), **chosen.shard_settings}
+        return cls(
+            judging=judging,
+            settings=settings,
+            outputs=Outputs.declared(spec, file.output, judging.problems.problems),
+            resumption=file.resumption(settings, judging.problems),
+            scope=file.scope,
+            judgeable=file.scope,
+            wanted=file.total,
+            total=file.total,
+            file=file,
+        )
+
+    def description(self, store: RunStore) -> JSONObject:
+        return self.file.description()
+
+    def complete(self, session: Session) -> WorkDone:
+        store, counts = session.store, session.counts
+        with session.noting_kept_work(), self.file.unjudged(store, counts) as work, session.monitor:
+            failure = judge_all(self.judging, store, counts, work, session.listener, session.cancel)
+        return WorkDone(self.file.description(), failure, model_names=self.file.model_names, notes=self._notes())
+
+    def _notes(self) -> tuple[Note, ...]:
+        """Explain a low official SWE-bench rate, if the predictions cover only some of the instances."""
+        missing = set(instance_ids(self.judging.problems.problems)).difference(self.file.answered or ())
+        if not missing:
+            return ()
+        fact = f"the official rate counts {pluralise(len(missing), 'instance')} without a prediction as not resolved"
+        return (Note(f"note: {fact}; to score a part of the set, give --only"),)
+
+    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+        return self.file.result_lines(store)

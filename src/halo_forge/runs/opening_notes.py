@@ -1,4 +1,4 @@
-"""The messages that `FromModel` shows at the start of a run, such as the chosen engine and prompt style."""
+"""The messages at the start of a run, such as the chosen engine and prompt style."""
 
 from __future__ import annotations
 

@@ -316,7 +316,7 @@ def test_a_run_that_cannot_start_writes_nothing(settings: dict[str, Any], messag
 
 
 def test_an_engine_refuses_options_that_it_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("halo_forge.runs.from_model.download_model")  # the refusal comes before any download
+    monkeypatch.delattr("halo_forge.runs.opened_model.download_model")  # the refusal comes before any download
     assert refusal(run, concurrency=2, kind=ModelError).startswith("--concurrency is for servers")
     assert refusal(run, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")
     assert refusal(run, engine="nothing", kind=ModelError).startswith("unknown engine 'nothing'")

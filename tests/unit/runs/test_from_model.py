@@ -15,11 +15,11 @@ from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingS
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
-from halo_forge.runs import from_model, opening_notes
+from halo_forge.runs import model_request, opened_model, opening_notes
 from halo_forge.runs.execute import execute
-from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import open_judging
+from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.spec import RunSpec, StageSpec
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore
@@ -111,7 +111,7 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
 ) -> None:
     second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
     source = ModelSource("fake", "scripted", why="a test", otherwise="second")
-    monkeypatch.setattr(from_model, "find_model", lambda model, engine: source)
+    monkeypatch.setattr(model_request, "find_model", lambda model, engine: source)
     engine.load_error = EngineUnfit("no such layer")
 
     result, events = run(samples=1)
@@ -145,7 +145,7 @@ def test_an_unfit_engine_is_not_tried_again_for_the_template_of_fill_in_the_midd
     second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
     vars(second).update(known_tokens=lambda tokens: fim.tokens_of("qwen"))
     source = ModelSource("fake", "scripted", why="a test", otherwise="second")
-    monkeypatch.setattr(from_model, "find_model", lambda model, engine: source)
+    monkeypatch.setattr(model_request, "find_model", lambda model, engine: source)
     write_problems("a", prompt="echo ", suffix="\n")
     assert run(samples=1)[1].notes[0] == "engine second (2.0): scripted could not"
     assert (len(attempts), second.settings.fim_template) == (1, "qwen")
@@ -294,7 +294,7 @@ def test_the_models_own_sampling_settings_are_asked_for(engine: FakeEngine, monk
         assert (source.path, chosen) == (Path("m.jsonl"), {"top_p": "--top-p"})
         return replace(settings, temperature=0.25, from_model=("temperature",))
 
-    monkeypatch.setattr(from_model, "with_model_sampling", with_model_sampling)
+    monkeypatch.setattr(opened_model, "with_model_sampling", with_model_sampling)
     result, events = run(samples=1, sampling="model", top_p=0.5)
     assert (result.setting("sampling", "temperature"), engine.settings.top_p) == (0.25, 0.5)
     assert "0.25" in events.notes[0]
@@ -309,7 +309,7 @@ def test_the_models_own_sampling_settings_are_asked_for(engine: FakeEngine, monk
 
 def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
     choice = PromptChoice(PromptStyle.CHAT, "it has a template", thinking=True, warning="odd")
-    monkeypatch.setattr(from_model, "prompt_choice", lambda opened: choice if opened is engine else None)
+    monkeypatch.setattr(opened_model, "prompt_choice", lambda opened: choice if opened is engine else None)
     result, events = run(samples=1)
     assert events.notes[1:] == ["prompts: chat, because it has a template; thinking is on by default", "WARNING: odd"]
     assert events.alarms == ["WARNING: odd"]
@@ -319,7 +319,7 @@ def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, mo
 
 def test_a_server_has_to_get_the_prompts_of_the_stored_run(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
     def run_with(style: PromptStyle, thinking: bool | None, **settings: Any) -> None:
-        monkeypatch.setattr(from_model, "prompt_choice", lambda opened: PromptChoice(style, "why", thinking))
+        monkeypatch.setattr(opened_model, "prompt_choice", lambda opened: PromptChoice(style, "why", thinking))
         run(samples=1, **settings)
 
     monkeypatch.setattr(engine, "fingerprint", dict, raising=False)
@@ -364,7 +364,9 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
         run_spec = spec(**settings)
         chosen, cancel = choose_problems(run_spec), threading.Event()
         with open_judging(chosen.problems, run_spec, ignore, cancel, dry_run=True) as judging:
-            return FromModel(run_spec, chosen, ignore, cancel).check(judging)
+            request = ModelRequest.of(run_spec, chosen, ignore)
+            request.check(judging)
+            return dict(request.assumed_settings(request.stored_run(), judging)["sampling"])
 
     def store(settings: JSONObject) -> None:
         with RunStore.open(Path("r.json"), read_json("r.run.json") | settings, fresh=True) as opened:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import ModelError
-from halo_forge.runs import dry_run, from_model
+from halo_forge.runs import dry_run
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.planning import Workload, estimated_tokens, suitable_max_tokens
 from halo_forge.runs.precision import half_width, smallest_difference
@@ -288,7 +288,7 @@ def test_a_model_that_is_not_downloaded_is_planned_and_checked_without_opening_i
     write_answers(a=[NO_CODE], b=[NO_CODE])
     run()
     download = Download("model m", 101, "cache")
-    monkeypatch.setattr(from_model, "missing_download", lambda source: download if source.name == "m" else None)
+    monkeypatch.setattr(dry_run, "missing_download", lambda source: download if source.name == "m" else None)
     monkeypatch.setattr(dry_run, "free_bytes", {Path("cache"): 100}.get)
     Path("m.jsonl").write_text("not opened")
     (only,) = plan().runs

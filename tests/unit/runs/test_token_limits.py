@@ -10,7 +10,6 @@ import pytest
 
 from halo_forge.errors import Cancelled
 from halo_forge.results.schema import Result
-from halo_forge.runs import execute
 from support.running import RIGHT, WRONG, files_in, plan, read_json, read_lines, refusal, run, write_problems
 from support.serving import Act, answer, serving
 from support.writer import PROMPT_TOKENS, Writer, prose
@@ -149,7 +148,7 @@ def test_a_cut_answer_survives_a_stop_and_is_bound_to_its_prompt(monkeypatch: py
     writer = Writer(said=LONG_ANSWER)
     asked(writer, max_tokens=190)
     with monkeypatch.context() as patched:
-        patched.setattr(execute, "judge_all", stop)
+        patched.setattr("halo_forge.runs.generation.judge_all", stop)
         refusal(asked, writer, kind=Cancelled)
 
     write_problems("a", prompt="Another task.")

@@ -21,9 +21,10 @@ from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.fields import SCRIPTED
-from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.model_plan import Planner
+from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.precision import least_precise
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.types import JSONObject
@@ -96,19 +97,22 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 spec, output = specs[title], Path(str(specs[title].output))
                 with within(title):
                     check_outputs(spec, output, chosen)
-                    source = FromModel(spec, chosen, ignore, cancel)
-                    digests[title] = _digest(spec, judging, source.check(judging))
+                    asked = ModelRequest.of(spec, chosen, ignore)
+                    asked.check(judging)
+                    digests[title] = _digest(spec, judging, asked.settings()["sampling"])
                     kept = None if request.kept_result is None else request.kept_result(spec, digests[title])
                     problems = judging.problems if kept is None else _measured(judging.problems, kept)
+                    planner = Planner(asked)
+                    workload = planner.workload(problems)
                     if kept is not None:
-                        run = _skipped_plan(source, problems, kept.samples.total)
+                        run = _skipped_plan(planner, problems, kept.samples.total)
                     elif request.dry_run:
-                        run = check_and_plan(source, spec, chosen, judging)
+                        run, workload = check_and_plan(asked, judging, ignore, cancel)
                     else:
-                        run = source.plan(problems)
+                        run = planner.plan(problems)
                 runs[title] = replace(run, title=title)
                 judges[title], kept_results[title] = judging.identity(), kept
-                precision = source.workload(problems).precision(chosen.problems.name, request.alpha)
+                precision = workload.precision(chosen.problems.name, request.alpha)
                 precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
     return CheckedRuns(plan, digests, judges, kept_results)
@@ -120,9 +124,9 @@ def _measured(problems: ProblemSet, result: Result) -> ProblemSet:
     return replace(problems, problems=tuple(fitting))
 
 
-def _skipped_plan(source: FromModel, problems: ProblemSet, samples: int) -> RunPlan:
+def _skipped_plan(planner: Planner, problems: ProblemSet, samples: int) -> RunPlan:
     """The plan of a run that is skipped. Its server may be down, and its samples may have been deleted."""
-    no_work = source.plan(replace(problems, problems=()))
+    no_work = planner.plan(replace(problems, problems=()))
     return replace(no_work, problems=len(problems.problems), samples=samples, generated=samples, judged=samples)
 
 

@@ -35,7 +35,7 @@ from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.model_work import ModelWork
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.files import store_errors
 from halo_forge.store.steps import StepLog
@@ -687,7 +687,7 @@ def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.Mo
 
     run(model=BAD, samples=1, output=None, seed=9)
     with monkeypatch.context() as patch:
-        patch.setattr(FromModel, "skip_failed_set_ups", stop)
+        patch.setattr(ModelWork, "of", stop)
         with pytest.raises(KeyboardInterrupt):
             decided(BAD, SAME, max_samples=1)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8

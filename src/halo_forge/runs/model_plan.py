@@ -1,0 +1,93 @@
+"""Plans a model's run: which stored samples it keeps, and what is left to generate. It writes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from halo_forge.models.base import (
+    Engine,
+    Sampler,
+    capabilities,
+)
+from halo_forge.models.preview import engine_plan
+from halo_forge.models.prompt_style import prompt_choice
+from halo_forge.problems import ProblemSet
+from halo_forge.runs import step_limit
+from halo_forge.runs.earlier_versions import earlier_problems
+from halo_forge.runs.episode_estimates import with_typical_usage
+from halo_forge.runs.episodes import plan_episodes
+from halo_forge.runs.model_request import ModelRequest
+from halo_forge.runs.planning import Workload
+from halo_forge.runs.resume import (
+    started_run,
+)
+from halo_forge.runs.token_limit import HigherLimit
+from halo_forge.store import RunStore
+from halo_forge.store.files import store_errors
+from halo_forge.store.reopening import is_refused, stored_samples
+from halo_forge.store.resume import StoredProgress, peek
+from halo_forge.types import JSONObject, Sample, SampleKeys
+from halo_forge.types.plan import EnginePlan, EpisodePlan, RunPlan
+
+
+@dataclass(frozen=True, slots=True)
+class Planner:
+    """Plans a request. With the open `engine`, the plan has its prompt style and its parallelism."""
+
+    request: ModelRequest
+    engine: Engine | Sampler | None = None
+
+    def workload(self, problems: ProblemSet) -> Workload:
+        """The requested samples of those `problems` that can be judged."""
+        request = self.request
+        judgeable = [problem for problem in problems.problems if problem.fault is None]
+        choice = None if self.engine is None else prompt_choice(self.engine)
+        sampling = request.sampling if choice is None else replace(request.sampling, prompt_style=choice.style)
+        return Workload(request.spec, sampling, judgeable, request.solver.agent)
+
+    def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
+        """The plan of the remaining work. Without the open `store`, the stored run is only read."""
+        request = self.request
+        stored = self.kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
+        engine = EnginePlan(request.source.engine) if self.engine is None else engine_plan(self.engine)
+
+        workload = self.workload(problems)
+        plan = workload.plan(f"{request.name} on {problems.name}", request.output, engine, stored)
+        return with_typical_usage(replace(plan, episodes=self.episodes(plan.samples - plan.generated)), workload)
+
+    def episodes(self, remaining: int) -> EpisodePlan | None:
+        """How an agent plays the `remaining` episodes; ``None`` if there are none."""
+        if (agent := self.request.solver.agent) is None or not remaining:
+            return None
+        lanes = None if self.engine is None else capabilities(self.engine).lanes
+        return plan_episodes(self.request.spec, agent, lanes, remaining)
+
+    def kept_work(self, problems: ProblemSet) -> StoredProgress:
+        """The stored samples that resuming will keep, and which of them will keep their verdicts."""
+        spec, files = self.request.spec, self.request.files
+        if spec.fresh:
+            return StoredProgress()
+
+        with store_errors(files.result):
+            kept, stored = peek(files), started_run(files)
+            earlier = earlier_problems(files, stored, problems, spec)
+            for reopened in self._reopened(stored, problems):
+                kept.judged.discard(reopened.key)
+                kept.waiting.discard(reopened.key)
+
+        if earlier is not None and earlier.are_corrected:
+            keys = ((earlier.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
+            return StoredProgress(waiting=SampleKeys(keys))
+        return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if spec.rejudge else kept
+
+    def _reopened(self, stored: JSONObject, problems: ProblemSet) -> Iterator[Sample]:
+        """The stored samples that go back to the model, because they are retried, or a limit has risen."""
+        spec, files = self.request.spec, self.request.files
+        if spec.retry_refused:
+            yield from (one.sample for one in stored_samples(files, is_refused))
+        if step_limit.raises_limit(stored, spec):
+            yield from (one.sample for one in stored_samples(files, step_limit.ended_at_limit))
+        if rise := HigherLimit.between(stored, self.request.settings(), problems.problems):
+            rise = replace(rise, closes_thinking=self.engine is not None and capabilities(self.engine).closes_thinking)
+            yield from (one.sample for one in stored_samples(files, lambda sample: rise.start_of(sample) is not None))

@@ -1,0 +1,182 @@
+"""The first step of a run that samples from a model: what the user asks for, checked without opening the model.
+
+`halo_forge.runs.opened_model` is the next step.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from halo_forge.errors import ModelError, UserError, pluralise
+from halo_forge.models.base import (
+    SamplingSettings,
+)
+from halo_forge.models.function import FUNCTION_OWNED_SETTINGS
+from halo_forge.models.messages import as_object
+from halo_forge.models.registry import (
+    ENGINES,
+    EngineRequest,
+    ModelSource,
+    check_request,
+    find_model,
+)
+from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
+from halo_forge.results.token_limits import MAX_TOKENS_GIVEN
+from halo_forge.runs import identity, step_limit
+from halo_forge.runs.inputs import ChosenProblems, load_few_shot
+from halo_forge.runs.judging import Judging
+from halo_forge.runs.outputs import result_file
+from halo_forge.runs.resume import (
+    Resumption,
+    started_run,
+    stored_default_limit,
+    stored_gap_limit,
+    stored_prompt_revision,
+)
+from halo_forge.runs.solvers import choose_solver
+from halo_forge.runs.spec import RunSpec, StageSpec
+from halo_forge.solvers.base import Solver
+from halo_forge.store import RunFiles
+from halo_forge.types import JSONObject, Problem, SamplingOverrides
+from halo_forge.types.events import Listener, Note
+
+_FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
+
+
+@dataclass(frozen=True, slots=True)
+class ModelRequest:
+    """A request for samples of a model.
+
+    Attributes:
+        own_name: the model's name, apart from ``--model-name``. A server tells it only when it is opened.
+        chooses_gap_limit: whether the token limit is the default of fill-in-the-middle, which depends on the problems.
+    """
+
+    spec: RunSpec
+    chosen: ChosenProblems
+    source: ModelSource
+    solver: Solver
+    sampling: SamplingSettings
+    own_name: str
+    chooses_gap_limit: bool
+
+    @classmethod
+    def of(cls, spec: RunSpec, chosen: ChosenProblems, listener: Listener) -> ModelRequest:
+        """Raises `UserError` for a mistake that shows before anything is downloaded or built."""
+        problems = chosen.problems.problems
+        chooses_gap_limit = spec.max_tokens is None and problems[0].suffix is not None
+        spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
+        source = _FUNCTION if callable(spec.model) else find_model(str(spec.model), spec.engine)
+        _check_overrides(spec, problems, listener)
+
+        few_shot = load_few_shot(spec, chosen.selection, listener)
+        solver = choose_solver(spec, listener)
+        sampling = solver.sampling(replace(spec.sampling_settings(), few_shot=few_shot))
+        if callable(spec.model):  # it does its own sampling, so only a setting that --greedy implies is known
+            unknown = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in spec.chosen_sampling())
+            sampling = replace(sampling, left_to_server=unknown, think_room=None)
+
+        of_engine = EngineRequest(source, sampling, longest_prompt=0, concurrency=spec.concurrency)
+        check_request(replace(of_engine, options=spec.engine_option))
+
+        request = cls(spec, chosen, source, solver, sampling, source.name, chooses_gap_limit)
+        has_run = os.path.exists(request.files.run)  # a list of servers may be too long for a file name
+        return request.with_stored_defaults() if has_run else request
+
+    @property
+    def name(self) -> str:
+        """The model's name in results, with its agent program."""
+        agent = self.solver.agent
+        program = "" if agent is None or agent.program is None else f" in {agent.program}"
+        return self.spec.model_name or self.own_name + program
+
+    @property
+    def output(self) -> Path:
+        return result_file(self.spec.output, self.chosen.run_name(self.name))
+
+    @property
+    def files(self) -> RunFiles:
+        return RunFiles.of(self.output)
+
+    @property
+    def has_plugin_engine(self) -> bool:
+        return self.source is not _FUNCTION and self.source.engine not in ENGINES
+
+    def stored_run(self) -> JSONObject:
+        """The identity of the run to resume; empty if there is none."""
+        return {} if self.spec.fresh else started_run(self.files)
+
+    def with_stored_defaults(self) -> ModelRequest:
+        """This request with the defaults with which the stored run was started."""
+        spec, outputs = self.spec, [self.output]
+        if spec.fresh:
+            return self
+
+        usual = spec.sampling_settings()
+        revision = spec.prompt_revision or stored_prompt_revision(outputs) or usual.prompt_revision
+        sampling = replace(self.sampling, prompt_revision=revision)
+        if self.chooses_gap_limit:  # the stored run may have had other problems
+            sampling = replace(sampling, max_tokens=stored_gap_limit(outputs) or usual.max_tokens)
+        # A decision chooses the limit for both of its models, and finishes the cut answers of a run that it reuses.
+        if not isinstance(spec, StageSpec) and (limit := stored_default_limit(spec, outputs)):
+            sampling = replace(sampling, max_tokens=limit, think_room=None)
+        return replace(self, sampling=sampling)
+
+    def settings(self) -> JSONObject:
+        """The settings that decide the generated texts, apart from the model."""
+        spec, agent = self.spec, self.solver.agent
+        sampling = self.sampling.identity() if agent is None else self.sampling.identity(agent=agent.identity())
+
+        settings: JSONObject = {"sampling": sampling, "samples": spec.samples_each}
+        if spec.max_tries > 1:
+            settings |= {"tries": spec.max_tries, "feedback": spec.feedback_kind.value}
+        if agent is not None and agent.mentions_step_limit:
+            settings[PROMPT_NAMES_STEP_LIMIT] = True
+        if spec.max_tokens is not None:
+            settings[MAX_TOKENS_GIVEN] = True
+        return settings
+
+    def assumed_settings(self, stored: JSONObject, judging: Judging) -> JSONObject:
+        """All settings of the run. What only the open model shows is assumed to be as `stored`.
+
+        That is the model itself, a detected fill-in-the-middle template, and the model's own sampling settings.
+        """
+        settings = {"model": stored.get("model"), **self.settings(), **judging.identity()}
+        before = as_object(stored.get("sampling"))
+        if (template := before.get("fim_template")) is not None:
+            settings["sampling"].setdefault("fim_template", template)
+        if self.spec.sampling == "model":
+            own = {name for key in ("from_model", "left_to_server") for name in (key, *before.get(key, ()))}
+            own -= self.spec.chosen_sampling().keys()
+            settings["sampling"] |= {name: value for name, value in before.items() if name in own}
+        return settings
+
+    def check(self, judging: Judging) -> None:
+        """Raise `UserError` if the model's file is missing, or the stored run cannot be resumed with any model."""
+        if self.source.path is not None and not self.source.path.exists():
+            raise ModelError(f"there is no file {self.source.path}")
+        if not (stored := self.stored_run()):
+            return
+
+        settings = self.assumed_settings(stored, judging)
+        if step_limit.raises_limit(stored, self.spec):  # this refusal comes before that of other differences
+            step_limit.check_continuable(self.files, stored, settings)
+        requested = identity.stored_settings(settings, judging.problems)
+        Resumption(self.output, requested, self.spec, judging.problems).check()
+
+
+def _check_overrides(spec: RunSpec, problems: Sequence[Problem], listener: Listener) -> None:
+    """Tell the user if some problems override the run's sampling settings, and refuse a conflict with --greedy."""
+    custom = [problem for problem in problems if problem.sampling != SamplingOverrides()]
+    heated = next((problem for problem in custom if problem.sampling.temperature), None)
+    if spec.greedy and heated is not None:
+        raise UserError(
+            f"--greedy is temperature 0, and problem '{heated.id}' has a temperature of "
+            f"{heated.sampling.temperature:g} of its own; leave --greedy out, or take it out of the file"
+        )
+    if custom and not callable(spec.model):  # a function does its own sampling
+        total = pluralise(len(problems), "problem has its", "problems have their")
+        listener(Note(f"note: {len(custom)} of {total} own sampling settings"))

@@ -1,0 +1,187 @@
+"""The third step of a run that samples from a model: the problems that it answers, and the stored run that it resumes.
+
+`halo_forge.runs.generation` does the work.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+
+from halo_forge.models.adapter_caveats import adapter_caveats
+from halo_forge.models.base import (
+    Sampler,
+    ServesWeights,
+    capabilities,
+)
+from halo_forge.problems import ProblemSet
+from halo_forge.runs import identity
+from halo_forge.runs.dependencies import mark_unjudgeable
+from halo_forge.runs.earlier_versions import with_earlier_model_hash
+from halo_forge.runs.generation import Generation, ModelChanges, Quotas
+from halo_forge.runs.inputs import fitting_problems
+from halo_forge.runs.judging import Judging
+from halo_forge.runs.learned import learned_caveats
+from halo_forge.runs.model_plan import Planner
+from halo_forge.runs.opened_model import OpenedModel
+from halo_forge.runs.outputs import Outputs, to_human_eval
+from halo_forge.runs.pipeline import with_unjudgeable
+from halo_forge.runs.resume import (
+    FINGERPRINT,
+    Resumption,
+    check_weights,
+)
+from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
+from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.tasks.shell import AgentWorkspaces
+from halo_forge.types import Caveat, JSONObject
+from halo_forge.types.events import Listener, Note
+
+_STOPPED_IN_LATER_TRY = "stopped: all first tries and the later ones so far are kept"
+
+
+@dataclass(frozen=True, kw_only=True)
+class ModelWork(RunWork):
+    """The remaining work of a model.
+
+    Attributes:
+        problems: those of `judging`, except that one with stored samples keeps its verdicts if its set-up has failed.
+    """
+
+    model: OpenedModel
+    problems: ProblemSet
+    changes: ModelChanges
+    quotas: Quotas | None
+
+    @classmethod
+    def of(
+        cls,
+        model: OpenedModel,
+        judging: Judging,
+        listener: Listener,
+        cancel: threading.Event | None,
+        quotas: Quotas | None = None,
+    ) -> ModelWork:
+        """Raises `UserError` if the model can't do the work. A dry run, which sets nothing up, gives no `cancel`."""
+        request, spec = model.request, model.request.spec
+        _reject_unfit_agent(model, judging)
+        problems = request.chosen.problems if cancel is None else _with_failed_set_ups(model, judging, listener)
+        fitting = fitting_problems(replace(request.chosen, problems=judging.problems), model.engine, listener, cancel)
+        if fitting is not judging.problems:
+            problems, judging = fitting, replace(judging, problems=fitting)
+
+        outputs = Outputs.declared(spec, request.output, judging.problems.problems)
+        settings = {"model": model.identity(), **request.settings(), **judging.identity()}
+        requested, changes = _compared_with_stored(model, identity.stored_settings(settings, judging.problems))
+        judgeable = {problem.id for problem in problems.problems if problem.fault is None}
+        return cls(
+            judging=judging,
+            settings=settings | request.chosen.shard_settings,
+            outputs=outputs,
+            resumption=_resumption(model, requested, judging.problems, _binding(changes, model, problems)),
+            scope=Scope({problem.id for problem in problems.problems}, spec.samples_each),
+            judgeable=Scope(judgeable, spec.samples_each),
+            wanted=spec.samples_each * len(problems.problems),
+            total=spec.samples_each * len(judgeable),
+            draws_more=quotas is not None,
+            model=model,
+            problems=problems,
+            changes=changes,
+            quotas=quotas,
+        )
+
+    def description(self, store: RunStore) -> JSONObject:
+        return self.model.description(store)
+
+    def complete(self, session: Session) -> WorkDone:
+        generation = Generation(self.model, self.judging, self.problems, self.changes, session)
+        with session.noting_kept_work():
+            if self.quotas is None:
+                scope, failure = self.judgeable, generation.draw(self.judgeable)
+            else:
+                scope, failure = generation.draw_rounds(self.quotas)
+        if self.model.request.spec.max_tries > 1 and failure is None:
+            with noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {session.hint}"):
+                failure = generation.try_again(scope)
+        return WorkDone(generation.model.description(session.store), failure, tuple(self.caveats(session.store)))
+
+    def caveats(self, store: RunStore) -> Iterator[Caveat]:
+        """Whether the model has learned the problems, and why the samples may not be those of the named model."""
+        yield from learned_caveats(self.judging.problems.problems, self.model.learned)
+        if self.model.weights is not None:
+            yield from adapter_caveats(self.model.weights)
+        if warning := self.changes.warning or store.identity["model"].get(identity.WEIGHTS_WARNING):
+            yield Caveat("weights_changed", warning)
+
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterator[JudgedSample]:
+        return with_unjudgeable(judged, self.problems.problems, self.model.request.spec.samples_each)
+
+    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+        lines: dict[str, dict[int, JSONObject]] = {problem.id: {} for problem in self.problems.problems}
+        for judged in self.judgeable.of(store.read_judged()):  # the store has them in the order of their verdicts
+            sample = judged.sample
+            lines[sample.problem_id][sample.index] = {sample.form.value: sample.text, **to_human_eval(judged.verdict)}
+        for problem_id, by_index in lines.items():
+            yield from ({"task_id": problem_id, **by_index[index]} for index in sorted(by_index))
+
+
+def _reject_unfit_agent(model: OpenedModel, judging: Judging) -> None:
+    """Have the solver refuse an engine that can't be its agent. Its other checks are slow, and wait until it opens."""
+    solver, engine = model.request.solver, model.engine
+    lacks_tools = model.request.sampling.offers_tools and capabilities(engine).tool_advice is None
+    if lacks_tools or (solver.agent is not None and isinstance(engine, Sampler)):
+        solver.check(engine, partial(AgentWorkspaces, judging.tasks))
+
+
+def _with_failed_set_ups(model: OpenedModel, judging: Judging, listener: Listener) -> ProblemSet:
+    """Mark the problems whose set-up failed, so that nothing is generated for them, unless they have stored samples."""
+    problems = model.request.chosen.problems
+    sound = {problem.id for problem in problems.problems if problem.fault is None}
+    faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in sound}
+    for problem_id, fault in faults.items():
+        listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
+
+    if faults:
+        stored = Planner(model.request, model.engine).kept_work(judging.problems)
+        for problem_id, _ in stored.judged | stored.waiting:
+            faults.pop(problem_id, None)
+    return mark_unjudgeable(problems, faults, allow_all=True)
+
+
+def _compared_with_stored(model: OpenedModel, requested: JSONObject) -> tuple[JSONObject, ModelChanges]:
+    """The `requested` identity with what identifies the weights, and how the model differs from the stored one."""
+    stored = model.request.stored_run()
+    if model.gguf_file is not None:
+        requested = with_earlier_model_hash(requested, stored, model.gguf_file)
+
+    prompts = tuple(identity.prompt_differences(stored, requested))  # --tries gives a base model chat prompts
+    if not isinstance(model.engine, ServesWeights):
+        return requested, ModelChanges(prompts)
+
+    fingerprint = model.engine.fingerprint()
+    weights, note = check_weights(stored, fingerprint)
+    requested = requested | {"model": requested["model"] | {FINGERPRINT: fingerprint}}
+    return requested, ModelChanges(weights + prompts, note)
+
+
+def _binding(changes: ModelChanges, model: OpenedModel, problems: ProblemSet) -> tuple[str, ...]:
+    """The changes that forbid resuming. They don't matter to a run that generates nothing."""
+    # Without --rejudge, the stored score would be taken for that of the server as it is now.
+    may_differ = model.request.spec.rejudge or not isinstance(model.engine, ServesWeights)
+    planner = Planner(model.request, model.engine)
+    if changes.differences and may_differ and planner.plan(problems).completion_tokens == 0:
+        return ()
+    return changes.differences
+
+
+def _resumption(
+    model: OpenedModel, requested: JSONObject, problems: ProblemSet, changes: tuple[str, ...]
+) -> Resumption:
+    request, closes_thinking = model.request, capabilities(model.engine).closes_thinking
+    resumption = Resumption(request.output, requested, request.spec, problems, changes, closes_thinking=closes_thinking)
+    if resumption.higher_limit is not None:
+        resumption.check()  # first, because a server is tested with tokens that may cost money
+        resumption.higher_limit.check_engine(request.files, model.engine, request.sampling)
+    return resumption

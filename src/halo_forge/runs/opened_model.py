@@ -1,0 +1,194 @@
+"""The second step of a run that samples from a model: its engine is open, but no weights are loaded yet.
+
+`halo_forge.runs.model_work` is the next step.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+
+from halo_forge.models import fim, gguf
+from halo_forge.models.base import (
+    GGUF_ENGINES,
+    Engine,
+    Sampler,
+)
+from halo_forge.models.defaults import describe_sampling, with_model_sampling
+from halo_forge.models.directories import Checkpoint, resolve
+from halo_forge.models.function import FunctionEngine
+from halo_forge.models.messages import as_object
+from halo_forge.models.preview import users_files
+from halo_forge.models.prompt_style import prompt_choice, with_name_warning
+from halo_forge.models.registry import (
+    EngineRequest,
+    ModelSource,
+    fallback,
+    open_engine,
+)
+from halo_forge.problems.fingerprints import Fingerprint
+from halo_forge.runs import identity, opening_notes
+from halo_forge.runs.inputs import download_model
+from halo_forge.runs.learned import learned_by
+from halo_forge.runs.model_request import ModelRequest
+from halo_forge.runs.planning import engine_request
+from halo_forge.store import RunStore
+from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types.events import Listener, Note
+
+# The result describes the samples, so these keys come from the stored run, and not from the engine that is open now.
+_STORED_KEYS = ("engine", "prompt_style", "thinking", *identity.ACCUMULATED_KEYS)
+
+
+@dataclass(frozen=True, slots=True)
+class OpenedModel:
+    """A model with its open engine.
+
+    Attributes:
+        request: with the name and the sampling settings that opening the model has shown.
+        engine_request: what opened `engine`; ``None`` if the model is a function.
+        engine_note: says which engine was chosen, and why.
+        fim_note: says which fill-in-the-middle template is used.
+        gguf_file, weights: the user's model, if it is a GGUF file, or a directory.
+        learned: the problems on which halo-forge has trained the model.
+        closing: frees the engine, or the one that has replaced it.
+    """
+
+    request: ModelRequest
+    engine: Engine | Sampler
+    engine_request: EngineRequest | None = None
+    engine_note: Note | None = None
+    fim_note: Note | None = None
+    gguf_file: Path | None = None
+    weights: Checkpoint | None = None
+    size_bytes: int | None = None
+    learned: Sequence[Fingerprint] = ()
+    closing: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
+
+    def with_engine(self, other: EngineRequest) -> OpenedModel:
+        """Free this model's engine, and return the model with another one."""
+        self.closing.close()
+        engine = self.closing.enter_context(contextlib.closing(open_engine(other)))
+        return replace(self, engine=engine, engine_request=other)
+
+    def identity(self) -> JSONObject:
+        """The model as a run stores it. It keeps a server's own name, because nothing else identifies that model."""
+        return {key: value for key, value in self._facts().items() if key not in ("source", "size_bytes")}
+
+    def description(self, store: RunStore) -> JSONObject:
+        """The model as a result shows it, with the engine versions and refused settings of all sessions."""
+        stored = store.identity["model"]
+        of_all_sessions = {key: stored[key] for key in _STORED_KEYS if key in stored}
+        if stored.get(identity.LACKS_TEMPLATE):  # the stored style is the one that was assumed before the first request
+            of_all_sessions["prompt_style"] = PromptStyle.COMPLETION.value
+        return {**self._facts(), "name": self.request.name, "size_bytes": self.size_bytes, **of_all_sessions}
+
+    def _facts(self) -> JSONObject:
+        facts = asdict(self.engine.info)
+        if self.request.solver.agent is not None:  # the output of its commands varies
+            facts["deterministic"] = False
+        if stages := facts.pop("stages"):
+            facts["stages"] = list(stages)
+        if (choice := prompt_choice(self.engine)) is not None:
+            facts |= {"prompt_style": choice.style.value, "thinking": choice.thinking}
+        return facts
+
+    def announce(self, listener: Listener) -> None:
+        """Tell the user about the engine and the prompts."""
+        if self.engine_note is not None:
+            listener(self.engine_note)
+        if (weights := self.weights) is not None and weights.borrowed_tokenizer is not None:
+            listener(Note(f"note: {weights.path} has no tokenizer, and gets that of {weights.tokenizer}"))
+        choice = with_name_warning(prompt_choice(self.engine), self.engine.info.source)
+        for note in opening_notes.prompt_notes(choice, self.request.sampling, self.request.spec.sampling_settings()):
+            listener(note)
+        if self.fim_note is not None:
+            listener(self.fim_note)
+
+
+@contextlib.contextmanager
+def open_model(
+    request: ModelRequest, listener: Listener, cancel: threading.Event, *, dry_run: bool = False
+) -> Iterator[OpenedModel]:
+    """Open the model's engine, and free it when the context ends."""
+    with contextlib.ExitStack() as closing:
+        model = _open(request, closing, listener, cancel, dry_run)
+        resumed = model.request.with_stored_defaults()  # only now do we know a server's model, and so its stored run
+        if resumed.sampling != model.request.sampling:
+            closing.close()
+            model = _open(resumed, closing, listener, cancel, dry_run)
+        if request.spec.sampling == "model":
+            listener(Note(describe_sampling(model.request.sampling)))
+        yield model
+
+
+def _open(
+    request: ModelRequest, closing: contextlib.ExitStack, listener: Listener, cancel: threading.Event, dry_run: bool
+) -> OpenedModel:
+    spec, sampling, problems = request.spec, request.sampling, request.chosen.problems.problems
+    source = replace(request.source, name=spec.model_name or request.source.name)
+    if callable(spec.model):
+        function = FunctionEngine(spec.model, sampling, source.name)
+        return OpenedModel(request, closing.enter_context(contextlib.closing(function)))
+
+    source = download_model(source, listener, cancel)
+    if spec.sampling == "model":
+        sampling = with_model_sampling(source, sampling, spec.chosen_sampling())
+    first_choice = engine_request(source, spec, sampling, problems, dry_run=dry_run)
+    model = replace(_open_engine(replace(request, sampling=sampling), first_choice), closing=closing)
+    closing.callback(model.engine.close)
+    if problems[0].suffix is not None:  # either all problems have a suffix, or none
+        model = _with_fim_template(model)
+    return _with_files(model, source)
+
+
+def _open_engine(request: ModelRequest, first_choice: EngineRequest) -> OpenedModel:
+    source, stored_choice = first_choice.source, _stored_fallback(request, first_choice)
+    engine = open_engine(stored_choice or first_choice)
+    request = replace(request, own_name=engine.info.name)
+
+    if engine.info.engine == source.otherwise:
+        why = "the stored run has it" if stored_choice else f"{source.engine} could not"
+        note = opening_notes.engine_note(engine, why, is_expected=False)
+        return OpenedModel(request, engine, fallback(first_choice) or first_choice, note)
+
+    stands_in = source.built_in is not None and source.built_in.name != request.spec.model
+    note = opening_notes.engine_note(engine, source.why or "asked for", is_expected=not stands_in)
+    return OpenedModel(request, engine, first_choice, note)
+
+
+def _stored_fallback(request: ModelRequest, first_choice: EngineRequest) -> EngineRequest | None:
+    """The request for the fallback engine if the stored run used it, as when the first choice did not start."""
+    other = None if request.spec.fresh else fallback(first_choice)
+    if other is None or other.source.engine in GGUF_ENGINES:
+        return None
+    stored_engine = as_object(request.stored_run().get("model")).get("engine")
+    return other if stored_engine == other.source.engine else None
+
+
+def _with_fim_template(model: OpenedModel) -> OpenedModel:
+    """The model with the user's fill-in-the-middle template, or else one detected from its tokens."""
+    engine = model.engine
+    if isinstance(engine, Sampler) or model.engine_request is None:
+        return model
+    if (given := model.request.spec.fim_template) is not None:
+        return replace(model, fim_note=opening_notes.fim_note(given, fim.missing_tokens(engine, given), is_given=True))
+
+    template = fim.choose(engine, engine.info.name)
+    request = replace(model.request, sampling=replace(model.request.sampling, fim_template=template))
+    model = model.with_engine(replace(model.engine_request, settings=request.sampling))  # nothing was loaded yet
+    return replace(model, request=request, fim_note=opening_notes.fim_note(template, (), is_given=False))
+
+
+def _with_files(model: OpenedModel, source: ModelSource) -> OpenedModel:
+    """The model with what its files show."""
+    model = replace(model, learned=learned_by(source), size_bytes=model.engine.info.size_bytes)
+    if (path := users_files(source)) is not None and path.is_dir():
+        model = replace(model, weights=resolve(path))
+    # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
+    if source.path is not None and source.path.suffix == ".gguf" and source.path.is_file():
+        model = replace(model, gguf_file=source.path, size_bytes=gguf.file_size(source.path))
+    return model

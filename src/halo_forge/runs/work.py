@@ -1,0 +1,112 @@
+"""The work that a run has left, whether its samples come from a model or from a file, and the session that does it."""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from itertools import chain
+
+from halo_forge.errors import Cancelled, pluralise
+from halo_forge.runs.counts import Counts
+from halo_forge.runs.judging import Judging
+from halo_forge.runs.outputs import Outputs
+from halo_forge.runs.resume import Resumption
+from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.types import Caveat, JSONObject
+from halo_forge.types.events import Listener, Note
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """One start or resumption of a run.
+
+    Attributes:
+        monitor: measures the hardware. It is entered once, after the model has loaded.
+        hint: tells the user how to resume.
+    """
+
+    store: RunStore
+    counts: Counts
+    monitor: AbstractContextManager[None]
+    listener: Listener
+    cancel: threading.Event
+    hint: str
+
+    def noting_kept_work(self) -> AbstractContextManager[None]:
+        """If the user stops the run within this context, say what is kept."""
+        return noting_a_stop(self.listener, lambda: f"stopped: {self._kept_work()}; {self.hint}")
+
+    def _kept_work(self) -> str:
+        store = self.store
+        answers = sum(map(store.has_answer, chain(store.judged_keys, store.waiting_keys)))
+        kept = pluralise(answers, "sample is kept", "samples are kept")
+        return f"{kept}, and so are the steps of unfinished episodes" if store.files.steps.exists() else kept
+
+
+@dataclass(frozen=True, slots=True)
+class WorkDone:
+    """What a session adds to the stored samples for the result.
+
+    Attributes:
+        model: its description. Another engine may have taken over from the one that was opened.
+        failure: why generating ended early, if it did.
+        model_names: for SWE-bench predictions from a file, the model's name for each problem id.
+        notes: shown after the result.
+    """
+
+    model: JSONObject
+    failure: str | None = None
+    caveats: tuple[Caveat, ...] = ()
+    model_names: Mapping[str, str] | None = None
+    notes: tuple[Note, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunWork(ABC):
+    """The remaining work of a run. Nothing has been written yet.
+
+    Attributes:
+        settings: those that the result shows.
+        scope: the stored samples that the result covers.
+        judgeable: `scope` without the problems that cannot be judged.
+        wanted, total: the number of samples in `scope`, and in `judgeable`.
+        draws_more: whether the run stores samples beyond `scope`, as a training does.
+    """
+
+    judging: Judging
+    settings: JSONObject
+    outputs: Outputs
+    resumption: Resumption
+    scope: Scope
+    judgeable: Scope
+    wanted: int
+    total: int
+    draws_more: bool = False
+
+    @abstractmethod
+    def description(self, store: RunStore) -> JSONObject:
+        """The model's description, as far as it is known before the work."""
+
+    @abstractmethod
+    def complete(self, session: Session) -> WorkDone:
+        """Get and judge the samples that have no verdict yet."""
+
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
+        """The samples that the result counts, given the stored ones in `scope`."""
+        return judged
+
+    @abstractmethod
+    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+        """The lines of ``--results-jsonl``."""
+
+
+@contextmanager
+def noting_a_stop(listener: Listener, message: Callable[[], str]) -> Iterator[None]:
+    try:
+        yield
+    except Cancelled:
+        listener(Note(message()))
+        raise
