@@ -75,6 +75,10 @@ class StoreError(UserError):
     """A run cannot be written, or the files on disk belong to a different run."""
 
 
+class WriteFailed(StoreError):
+    """The system has refused to write a file, such as on a full disk."""
+
+
 class JudgedDifferently(StoreError):
     """The stored run differs only in its judging settings, so it can be resumed with ``--rejudge``."""
 
@@ -97,6 +101,10 @@ class ChildHung(HaloForgeError):
 
 class EngineError(HaloForgeError):
     """The engine failed on a request. Everything generated before is kept."""
+
+
+class NeedsNewRun(EngineError):
+    """Generating failed for a reason that resuming cannot remove. The message says how to start over."""
 
 
 class ClusterLost(HaloForgeError):

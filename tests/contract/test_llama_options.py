@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import closing
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 
 import psutil
@@ -17,7 +17,6 @@ from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import EngineRequest, check_request, find_model, open_engine
-from halo_forge.runs.identity import generation_settings
 from support.fixtures_models import own_llama_server
 from support.small_gguf import talkative_gguf
 
@@ -57,7 +56,7 @@ def test_the_library_gets_threads_layers_and_the_type_of_the_cache() -> None:
 
 def test_only_options_that_change_the_text_make_another_run(small_file: Path) -> None:
     def identity(**options: str) -> object:
-        return generation_settings({"model": asdict(open_engine(request(small_file, "llamacpp", options)).info)})
+        return open_engine(request(small_file, "llamacpp", options)).info.runs_as
 
     assert identity() == identity(threads="1", slots="2", cache_type="f16")
     assert identity() != identity(cache_type="q8_0")

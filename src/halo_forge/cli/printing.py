@@ -23,7 +23,7 @@ from halo_forge.results.find import is_shell_pattern
 from halo_forge.results.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
-from halo_forge.results.stages import stage_numbers
+from halo_forge.results.stages import is_greedy, stage_numbers
 from halo_forge.results.token_limits import TokenLimits
 from halo_forge.store.lines import encode_document
 
@@ -86,7 +86,7 @@ def note_sampled_gain(compared: Comparison | Leaderboard) -> None:
         results = {row.result.name: row.result for row in part.rows}
         numbers = zip(results, stage_numbers(list(results.values())), strict=True)
         stages = {name: number for name, number in numbers if number is not None}
-        if not all(results[name].setting("sampling", "temperature") for name in stages):
+        if any(is_greedy(results[name]) or results[name].setting("sampling", "temperature") is None for name in stages):
             continue
 
         for pair in part.pairs:

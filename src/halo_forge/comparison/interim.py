@@ -29,6 +29,7 @@ from halo_forge.comparison.types import ALPHA
 _INITIAL_PROBLEM_COUNT = 32
 _LAST_ALPHA_SHARE = 0.5  # the share of `ALPHA` that is reserved for the last analysis
 _MAX_INTERIM_SHARE = 0.75  # of all problems or samples; a larger interim analysis would save too little
+_UNSEEN_EVENTS = 3
 _FUTILITY_CHANCE = 0.1  # sampling stops if the chance of a decision with all samples is below this
 _QUANTILES = [NormalDist().inv_cdf((i + 0.5) / 40) for i in range(40)]  # 40 equally likely normal values
 
@@ -144,6 +145,8 @@ def examine(
     if only_samples_remain and look.samples > 1 and not question.is_settled(low, high):  # one sample shows no noise
         noises = (rates * (1 - rates)).sum(0) / (look.samples - 1)  # the part of each gap's variance from sampling
         noise = fmean(fmean(members) / len(members) for members in by_group(noises.tolist(), groups))
+        # Samples that are all alike may hide rare passes or failures: up to 3 in as many samples (the rule of three).
+        noise = max(noise, _UNSEEN_EVENTS / (look.problems * look.samples**2))
         removed_variance = noise * (1 - look.samples / last.samples)
         group_gaps = group_means(gaps.tolist(), groups)
         is_hopeless = _final_settle_chance(group_gaps, removed_variance, last, question) < _FUTILITY_CHANCE
@@ -184,7 +187,10 @@ def _final_settle_chance(gaps: Sequence[float], removed_variance: float, last: L
     Further samples shrink the per-problem differences (`gaps`) towards their mean, and add normal noise to that mean.
     """
     mean, shrunk_gaps = fmean(gaps), margin.shrink(gaps, removed_variance)
+    # However alike the gaps are, a sign test needs this many samples that differ in one direction.
+    fewest_differing = math.log2(2 / last.alpha)
     half_width = margin.normal_half_width(shrunk_gaps, last.alpha)
+    half_width = max(half_width, fewest_differing / (last.problems * last.samples))
     low, high = mean - half_width, mean + half_width
     if question.margin_points:
         low, high = margin.margin_interval(shrunk_gaps, last.alpha)

@@ -26,6 +26,7 @@ from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request, without_none
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
+from halo_forge.types.problem import is_greedy
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 GGUF_ENGINES = ("llamacpp", "llama-server")  # the llama.cpp bundled with halo-forge, and the user's build
@@ -158,7 +159,7 @@ class SamplingSettings:
     @property
     def is_greedy(self) -> bool:
         """Whether the most probable token is always taken."""
-        return self.top_k == 1 or (self.temperature == 0 and "temperature" not in (self.left_to_server or ()))
+        return is_greedy(None if "temperature" in (self.left_to_server or ()) else self.temperature, self.top_k)
 
     def in_use(self, names: Iterable[str]) -> JSONObject:
         """The values of those settings in `names` that are not ``None``, by name."""
@@ -211,6 +212,7 @@ class ModelInfo:
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
     size_bytes: int | None = None  # total size of the weights files
     stages: tuple[str, ...] = ()  # ids of the stages of its training; see `directories.Checkpoint.stages`
+    runs_as: tuple[str, ...] | None = None  # the engine's settings that affect the texts, such as "cpu float32"
 
 
 @dataclass(frozen=True, slots=True)

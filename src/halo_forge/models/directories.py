@@ -106,14 +106,21 @@ class Checkpoint:
         return tuple(map(str, recorded)) if isinstance(recorded, list) else ()
 
     def info(
-        self, name: str | None, source: str | None, engine: str, engine_version: str, *, deterministic: bool = False
+        self,
+        name: str | None,
+        source: str | None,
+        engine: str,
+        version: str,
+        *runs_as: str,
+        deterministic: bool = False,
     ) -> ModelInfo:
         """The `ModelInfo` for the result file. If `name` or `source` is ``None``, it is derived from `path`."""
         return ModelInfo(
             name=short_name(self.path) if name is None else name,
             source=str(self.path) if source is None else source,
             engine=engine,
-            engine_version=engine_version,
+            engine_version=", ".join([version, *runs_as]),
+            runs_as=runs_as,
             sha256=self.sha256(),
             config_sha256=self.config_sha256(),
             deterministic=deterministic,

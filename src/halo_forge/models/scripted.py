@@ -21,7 +21,7 @@ from typing import Any
 
 from halo_forge._util.json_errors import describe_json_error
 from halo_forge.answers.extract.early_stop import ProgramEnd
-from halo_forge.errors import EngineError, ModelError, os_errors
+from halo_forge.errors import ModelError, NeedsNewRun, os_errors
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
@@ -84,7 +84,7 @@ class ScriptedSampler:
         latest_first = ((problem.id, number) for number in range(current_try, 0, -1))
         lines = next((self._lines[key] for key in latest_first if key in self._lines), None)
         if lines is None:
-            raise EngineError(f"the script has no answer for problem '{problem.id}'; add one and start over (--fresh)")
+            raise NeedsNewRun(f"the script has no answer for problem '{problem.id}'; add one and start over (--fresh)")
         line = lines[index % len(lines)]
         counts = {key: line.get(key) for key in _TOKEN_COUNT_KEYS}
         return Sample(

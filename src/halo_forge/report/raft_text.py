@@ -71,7 +71,7 @@ def verdict_sentence(run: RaftRun) -> str:
         return f"The trained model's pass@1 changed by {sampled}, but greedy decoding was not tested{reason}{end}"
 
     gain = run.greedy.gain
-    gains = _amount(gain) if temperature == 0 else f"{_amount(gain)} greedily, and by {sampled}"
+    gains = _amount(gain) if run.tests_greedily else f"{_amount(gain)} greedily, and by {sampled}"
     return f"{_CLAIMS[gain.verdict]}: pass@1 changed by {gains}{end}"
 
 

@@ -21,7 +21,7 @@ from halo_forge.report.transcript import (
     repetitions,
     text_without_command,
 )
-from halo_forge.results.companion_files import files_of_result, lacks_tries
+from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import Overview, ProblemSamples
 from halo_forge.results.schema import Result
@@ -94,8 +94,8 @@ class ProblemView:
         yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
         if problem.counts_differ:
             yield Text("The samples do not belong to this result: their counts differ.", "yellow")
-        if result.later_tries and lacks_tries(result, files_of_result(result)):
-            yield Text("Not all tries are shown: a file of the later ones is missing or incomplete.", "yellow")
+        if result.later_tries and not (problem.counts_differ or has_its_verdicts(result)):
+            yield Text("Not all tries are shown: a file of them is missing or incomplete.", "yellow")
         is_single = len(problem.judged) == 1 and not (problem.waiting or problem.playing)
         if is_single:
             yield from self._verdict(problem.judged[0][1])

@@ -23,11 +23,12 @@ from halo_forge.report.numbers import (
     format_significant,
 )
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.results.caveats import MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE, caveats_of, step_limit_advice
+from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
-from halo_forge.results.token_limits import higher_limit
+from halo_forge.results.stages import is_greedy
+from halo_forge.results.token_limits import has_cut_thinking, higher_limit
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
 from halo_forge.types.episode import Ending
@@ -102,11 +103,8 @@ def next_steps(
         return
     judged, sampling = result.samples.total, result.run.get("sampling")
     if rerun and sampling is not None:  # otherwise the samples came from a file
-        caveats = {caveat.kind: caveat for caveat in result.caveats}  # their advice says whether an option helps
-        thought, cut = caveats.get("only_reasoning"), caveats.get("cut_off")
-        is_thinking_cut = thought is not None and thought.advice == MORE_THINKING_ADVICE
-        is_code_cut = cut is not None and cut.advice.startswith(MORE_TOKENS_ADVICE)
-        if is_thinking_cut or (is_code_cut and (result.samples.cut or 0) > _CUT_THRESHOLD * judged):
+        is_code_cut = any(caveat.option == "--max-tokens" for caveat in result.caveats)
+        if has_cut_thinking(result) or (is_code_cut and (result.samples.cut or 0) > _CUT_THRESHOLD * judged):
             yield "finish the answers that were cut; the others are kept", rerun(higher_limit(result))
     if rerun and result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
@@ -118,7 +116,7 @@ def next_steps(
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
-    would_differ = sampling is not None and sampling["temperature"] != 0
+    would_differ = sampling is not None and not is_greedy(result)
     if rerun and is_cheap and would_differ and result.common_failure is None and max_k > result.run["samples"]:
         yield f"add samples for pass@{max_k}; existing samples are reused", rerun({"--samples": str(max_k)})
     if result.run["problems"]["name"] == "demo":

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from halo_forge.report.numbers import format_bounds, format_points
 from halo_forge.results.schema import FeedbackGain, MeanTokens, Result
+from halo_forge.results.stages import is_greedy
 
 
 def gain_lines(result: Result) -> Iterator[str]:
@@ -22,7 +23,7 @@ def gain_lines(result: Result) -> Iterator[str]:
             yield f"Tokens a problem, up to the first pass: {with_feedback} with feedback, {again} asking again."
     max_tries = result.max_tries
     if max_tries not in gains and result.pass_after_tries.get(max_tries) is not None and result.unfinished is None:
-        temperature_hint = " and a temperature above 0" if result.setting("sampling", "temperature") == 0 else ""
+        temperature_hint = " without greedy decoding" if is_greedy(result) else ""
         option = "" if (result.setting("samples") or 0) >= max_tries else f" (--samples {max_tries})"
         yield (
             f"Whether {max_tries} tries with feedback beat asking {max_tries} times is not known: that needs "

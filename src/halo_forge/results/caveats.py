@@ -27,6 +27,7 @@ from halo_forge.results.vacuous_tests import has_vacuous_test
 from halo_forge.types import Anomaly, Caveat, Feedback, JSONObject, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
+from halo_forge.types.problem import is_greedy
 from halo_forge.types.project import NO_CHANGE
 from halo_forge.verifiers.python.processes import runs_in_process
 
@@ -383,7 +384,10 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.cut_off).samples:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
-        yield _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected.problems))
+        caveat = _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected.problems))
+        own_limits = {problem.id for problem in run.problems if problem.sampling.max_tokens}
+        option_helps = has_sampling_options(run.result.run) and not own_limits.issuperset(affected.problems)
+        yield replace(caveat, option="--max-tokens") if option_helps else caveat
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -425,13 +429,15 @@ def step_limit_advice(result: Result) -> str:
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not has_sampling_options(run.result.run) or sampling.get("top_k") == 1:
+    if not has_sampling_options(run.result.run):
         return
 
     def should_vary(problem: Problem) -> bool:
         override = problem.sampling.temperature
         temperature = sampling["temperature"] if override is None else override  # None if the server chose it
-        return counts[problem.id].n > 1 and bool(temperature)
+        return (
+            counts[problem.id].n > 1 and temperature is not None and not is_greedy(temperature, sampling.get("top_k"))
+        )
 
     sampled = [problem for problem in run.problems if should_vary(problem)]
     identical = [problem for problem in sampled if run.symptoms.has_identical_samples(problem)]

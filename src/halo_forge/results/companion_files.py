@@ -7,7 +7,6 @@ described by a "gap": a sentence that the report shows to the reader.
 from __future__ import annotations
 
 import os
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -16,19 +15,20 @@ from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import truncate
-from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
+from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.schema import Result
-from halo_forge.results.tries import first_try
+from halo_forge.results.tries import first_try, tries_of
 from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
+from halo_forge.results.verdicts import Mismatch, first_mismatch
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.identity import read_identity
-from halo_forge.store.lines import decode_as, decode_line, intact_lines
+from halo_forge.store.lines import decode_as, intact_lines
 from halo_forge.store.pending import read_pending
 from halo_forge.store.tries import read_tries
-from halo_forge.types import Outcome, Sample, SampleKey, Verdict
+from halo_forge.types import Sample, SampleKey, Verdict
 
 _MAX_ANSWER_CHARS = 64_000
 
@@ -180,25 +180,26 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
     if not files.samples.exists():
         yield f"No samples: there is no {quote_path(files.samples.name)} beside the result."
         return
-    judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
-    passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
-    counts = with_stored_ids(result).problems or {}
-    differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
-    if differing:
-        share = f"{differing} of {pluralise(len(counts), 'problem')}"
-        yield f"The samples do not belong to this result: the counts of {share} differ."
-    found = sum(len(answer.later) for answer in answers)
-    count = sum(later.samples + later.unscored for later in result.later_tries.values())
-    if not differing and found < count:
-        yield f"Not all later tries: {quote_path(files.tries.name)} has {found} of the {count} that the result counts."
+
+    tries = (numbered for answer in answers for numbered in enumerate((answer, *answer.later), 1))
+    verdicts = ((number, one.sample.key, one.verdict.outcome) for number, one in tries)
+    if mismatch := first_mismatch(with_stored_ids(result), files, verdicts):
+        mismatch = replace(mismatch, file=quote_path(os.path.relpath(mismatch.file, files.result.parent)))
+        what = "The samples do not belong to this result" if mismatch.try_number == 1 else "Not all later tries"
+        yield f"{what}: it {mismatch}."
 
 
-def lacks_tries(result: Result, files: RunFiles) -> bool:
-    """Whether the file of a later try has fewer lines than the result counts, as after a partial copy."""
-    for number, later in result.later_tries.items():
-        lines = intact_lines(files.of_try(result.feedback, number).samples, decode_line)
-        if sum(1 for _ in lines) < later.samples + later.unscored:
-            return True
+def verdict_mismatch(result: Result) -> Mismatch | None:
+    """How the verdicts beside a result differ from those that it counts. May raise `SampleFileError`."""
+    result, files = with_stored_ids(result), files_of_result(result)
+    verdicts = ((number, one.sample.key, one.verdict.outcome) for number, one in tries_of(result, files))
+    return first_mismatch(result, files, verdicts)
+
+
+def has_its_verdicts(result: Result) -> bool:
+    """Whether the files beside a result are intact, and have the verdicts of all its tries."""
+    with suppress(SampleFileError):
+        return verdict_mismatch(result) is None
     return False
 
 

@@ -15,6 +15,7 @@ from typing import Annotated
 from pydantic import BeforeValidator, TypeAdapter, ValidationError
 
 from halo_forge.types import Caveat, Estimate, JSONObject
+from halo_forge.types.problem import is_greedy
 
 BASELINE, FINAL, SHAM = "baseline", "final", "sham"
 REFERENCE_CYCLE = 0  # stands for the cycle of a kept answer that is a reference solution
@@ -214,14 +215,19 @@ class RaftRun:
     also: tuple[FurtherFigures, ...] = ()
 
     @property
+    def tests_greedily(self) -> bool:
+        """Whether the main test was greedy."""
+        return is_greedy(self.plan["tested"]["temperature"], self.plan.get("settings", {}).get("top_k"))
+
+    @property
     def further(self) -> dict[str, FurtherFigures]:
         """The tests besides the main one, by a name for their pass@1."""
         tests = {}
-        if self.greedy is not None and self.plan["tested"]["temperature"] != 0:
+        if self.greedy is not None and not self.tests_greedily:
             tests["greedy pass@1"] = self.greedy
         for test in self.also:
-            is_greedy = test.temperature == 0 and not test.has_own_temperatures
-            tests[f"{'greedy ' if is_greedy else ''}pass@1 on {test.prompts}"] = test
+            kind = "greedy " if is_greedy(test.temperature) and not test.has_own_temperatures else ""
+            tests[f"{kind}pass@1 on {test.prompts}"] = test
         return tests
 
     @property

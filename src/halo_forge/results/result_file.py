@@ -122,17 +122,26 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
     tokens: int | None = 0
     unscored = unscored_with_tokens = 0
     revisions: set[int] = set()
+    seen: set[int] = set()
     for record in read_records(stream, source):
         if "outcome" in record.data and "result" in record.data:  # a run's line that was scored again has two verdicts
             record.data = {key: value for key, value in record.data.items() if key not in _RUN_VERDICT_KEYS}
         name, passed = _read_problem_id(record, source), _read_passed(record, source)
+        is_ours = "outcome" in record.data and "times" in record.data
+        if is_ours and "index" in record.data:
+            # Joined files of two runs have the same indices, but other texts or times.
+            line = hash(repr((name, record.data["index"], record.data.get("text"), record.data["times"])))
+            if line in seen:
+                continue
+            seen.add(line)
+
         n_tokens = parse_count(record.data.get("n_tokens"))
         tokens = _add_if_known(tokens, n_tokens, at_most=MAX_SAMPLE_TOKENS)
         if passed is None:
             unscored += 1
             unscored_with_tokens += bool(n_tokens)
             continue
-        if "outcome" in record.data and "times" in record.data:  # halo-forge wrote this line
+        if is_ours:
             revisions.add(_judge_revision(record, source))
 
         tally = tallies.setdefault(name, _LineCounts())

@@ -471,6 +471,8 @@ class Result(_ResultModel):
     """tests, compile (no problem has tests), or mixed"""
     judge_revisions: tuple[Count, ...] = ()
     """the revisions of the judge that gave the verdicts of all tries; 0 stands for the releases that stored none"""
+    verdict_digests: tuple[str, ...] | None = _omitted_if_none()
+    """for each try, a digest of the verdicts that were counted, by which the files of samples are recognised"""
     problems: dict[Label, ProblemCount] | None = None
     run: Annotated[JSONObject, AfterValidator(without_home)] = {}
     """settings and versions: docs/reference/results.md"""

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import PurePath
 
 from halo_forge.results.schema import Result
+from halo_forge.types import problem
 
 BASE = "base"  # the name of the result of the model that another trainer's checkpoints started from
 _ID_LENGTH = 16
@@ -40,7 +41,7 @@ def stage_numbers(results: Sequence[Result], *, named: int = 0) -> list[int | No
 
 
 def is_greedy(result: Result) -> bool:
-    return bool(result.setting("sampling", "temperature") == 0)
+    return problem.is_greedy(result.setting("sampling", "temperature"), result.setting("sampling", "top_k"))
 
 
 def is_decision(results: Sequence[Result]) -> bool:

@@ -33,6 +33,7 @@ from halo_forge.results.schema import (
 )
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, by_frequency
+from halo_forge.results.verdicts import VerdictDigest
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
 from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
@@ -91,12 +92,14 @@ class Totals:
     estimated: int = 0
     unscored_with_tokens: int = 0
     judge_revisions: set[int] = field(default_factory=set)
+    digest: VerdictDigest = field(default_factory=VerdictDigest)
 
     def add(self, judged: JudgedSample) -> None:
         sample, anomalies = judged.sample, judged.sample.anomalies or ()
         self.outcomes[judged.verdict.outcome] += 1
         if judged.verdict.outcome is not Outcome.JUDGE_ERROR:
             self.judge_revisions.add(judged.judge_revision)
+            self.digest.add(sample.key, judged.verdict.outcome)
         elif sample.n_tokens:  # nothing is generated for a problem that cannot be judged
             self.unscored_with_tokens += 1
         self.usage += sample.usage
@@ -285,6 +288,7 @@ class Summary:
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=judged_by([tally.problem for tally in scored or tallies]),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
+            verdict_digests=(str(totals.digest),),
             problems=problems,
             run=run,
         )

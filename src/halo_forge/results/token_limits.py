@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 
 from halo_forge.models.base import ANSWER_TOKENS, SHORT_LIMIT, SamplingSettings
 from halo_forge.models.messages import as_object
-from halo_forge.results.caveats import MORE_THINKING_ADVICE, caveats_of
+from halo_forge.results.answer_faults import has_completion_prompts
+from halo_forge.results.caveats import caveats_of, has_sampling_options
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject
 from halo_forge.types.thinking import THINKING_TOKENS, advised_budget
@@ -57,14 +58,19 @@ class TokenLimits:
         return f"{self.max_tokens:,}" + (f" plus {thinking:,} for thinking" if thinking else "")
 
 
+def has_cut_thinking(result: Result) -> bool:
+    """Whether the token limit has ended thinking that ``--think-budget`` would give more room."""
+    takes_budget = has_sampling_options(result.run) and not has_completion_prompts(result.run)
+    return takes_budget and result.tokens.truncated > 0 and any(c.kind == "only_reasoning" for c in caveats_of(result))
+
+
 def higher_limit(result: Result) -> dict[str, str]:
     """The option, with its value, that finishes a result's cut answers. It gives at least the default room."""
     limits = TokenLimits.of(result.run)
     assert limits is not None
-    cut_thinking = next((caveat for caveat in caveats_of(result) if caveat.kind == "only_reasoning"), None)
-    if cut_thinking is not None and cut_thinking.advice == MORE_THINKING_ADVICE:
+    if has_cut_thinking(result):
         return {"--think-budget": str(advised_budget(limits.total))}
-    thinks = cut_thinking or result.tokens.thinking or result.setting("model", "thinking")
+    thinks = result.tokens.thinking_cut or result.tokens.thinking or result.setting("model", "thinking")
     if thinks and limits.think_budget is None:  # the option then limits the thinking too
         return {"--max-tokens": str(max(ANSWER_TOKENS + THINKING_TOKENS, 2 * limits.total))}
     return {"--max-tokens": str(max(ANSWER_TOKENS, 2 * limits.max_tokens))}

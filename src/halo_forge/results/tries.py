@@ -163,6 +163,7 @@ def with_tries(
         rates[number] = mean_pass_at_k(list(counts_so_far.values()), 1, result.groups_of(counts_so_far))
     bounds = {number: rate.bounds for number, rate in rates.items()}
 
+    later_digests = (str(tallies[number].totals.digest) for number in later_tries)
     revisions = set(result.judge_revisions).union(*(tally.totals.judge_revisions for tally in tallies.values()))
     result = result.model_copy(
         update={
@@ -170,6 +171,7 @@ def with_tries(
             "later_tries": later_tries,
             "problems": counts,
             "judge_revisions": tuple(sorted(revisions)),
+            "verdict_digests": result.verdict_digests and (result.verdict_digests[0], *later_digests),
             "intervals": result.intervals.model_copy(update={"pass_after_tries": bounds}),
         }
     )

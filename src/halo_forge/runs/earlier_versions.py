@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import takewhile
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
@@ -19,11 +21,15 @@ from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.fields import is_prose
-from halo_forge.runs.identity import FORMAT, Hashes, problem_hashes, prompt_hash, stored_hashes
+from halo_forge.runs.identity import FORMAT, VERSION_SEPARATOR, Hashes, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Language, Problem
+
+_VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
+# Ollama was recorded as "unknown" if its model came from another registry, so both labels are ignored.
+_IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +45,14 @@ class EarlierProblems:
     hashes: Hashes | None
     renamed: Mapping[str, str]
     are_corrected: bool
+
+
+def settings_in_version(engine_version: str | None) -> list[str]:
+    """`ModelInfo.runs_as` of a run or a plug-in that predates it: "cpu float32" in "4.57, torch 2.8, cpu float32"."""
+    parts = str(engine_version).split(VERSION_SEPARATOR)[0].split(", ")
+    software = list(takewhile(lambda part: "=" not in part, parts))
+    runtime = [part for part in software if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
+    return runtime + parts[len(software) :]  # the engine's options, whose values may look like versions
 
 
 def with_earlier_model_hash(requested: JSONObject, stored: JSONObject, weights: Path) -> JSONObject:

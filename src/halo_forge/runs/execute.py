@@ -34,9 +34,8 @@ from halo_forge.store.identity import earlier_times
 from halo_forge.store.lines import intact_lines
 from halo_forge.store.steps import decode_step
 from halo_forge.types import JSONObject, SampleKeys
-from halo_forge.types.events import Listener, Note
+from halo_forge.types.events import Listener, Note, NoteKind
 
-PARTIAL_RUN_NOTE = "note: these numbers leave out some stored samples"
 _BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
 
 
@@ -95,7 +94,7 @@ def _open_session(
     with work.resumption.open(counts.resumed, listener) as store:
         if not work.draws_more and (others := _count_outside(work.scope, store)):
             kept = pluralise(others, "more of this run is kept", "more of this run are kept")
-            listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))
+            listener(Note(f"note: these numbers leave out some stored samples; {kept}", kind=NoteKind.PARTIAL_RUN))
 
         has_unjudged = work.draws_more or counts.already_judged < counts.total
         if has_unjudged:

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from itertools import islice
 
-from halo_forge.errors import EngineUnfit, pluralise
+from halo_forge.errors import EngineError, EngineUnfit, pluralise
 from halo_forge.models.base import (
     SHORT_LIMIT,
     ContinuesAnswers,
@@ -78,7 +78,8 @@ class Generation:
     """The generating of one session.
 
     Attributes:
-        model: gets the fallback engine if its own does not start."""
+        model: gets the fallback engine if its own does not start.
+    """
 
     def __init__(
         self, model: OpenedModel, judging: Judging, problems: ProblemSet, changes: ModelChanges, session: Session
@@ -88,13 +89,13 @@ class Generation:
         self._session, self._store, self._listener = session, session.store, session.listener
         self._is_loaded = False
 
-    def draw(self, scope: Scope) -> str | None:
+    def draw(self, scope: Scope) -> EngineError | None:
         """Generate and judge the first tries in `scope`. Returns the error if generation failed."""
         counts = self._session.counts
         with self._remaining(scope, counts, is_first=True) as work, self._session.monitor:  # loading is not measured
             return judge_all(self._judging, self._store, counts, work, self._listener, self._session.cancel)
 
-    def draw_rounds(self, quotas: Quotas) -> tuple[Scope, str | None]:
+    def draw_rounds(self, quotas: Quotas) -> tuple[Scope, EngineError | None]:
         """Like `draw`, for each round of a training. Also returns the scope of the last round."""
         quota, failure, is_first = Quota({}), None, True
         with contextlib.ExitStack() as measuring:
@@ -117,7 +118,7 @@ class Generation:
                 is_first = False
         return quota, failure
 
-    def try_again(self, scope: Scope) -> str | None:
+    def try_again(self, scope: Scope) -> EngineError | None:
         """Run the later tries of the samples that failed. Returns the error if generation failed."""
         spec, store, cancel = self._request.spec, self._store, self._session.cancel
         with self._open_solver(Counts(0)) as sampler:

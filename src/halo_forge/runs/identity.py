@@ -1,4 +1,4 @@
-"""Defines a run's identity: the settings that `halo_forge.runs.resume` compares before it resumes a stored run.
+"""Defines a run's identity: the settings that it stores, and that `halo_forge.runs.reuse` compares.
 
 A run stores everything that can change a generated text (model, engine, sampling, each problem) or a verdict (verifier,
 limits, flags, sandbox, tool versions). It stays the same run when samples, problems or tries are added, or when the
@@ -8,27 +8,21 @@ depend on all of them. Limitation: a verdict can depend on more than the compile
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable
-from dataclasses import replace
-from itertools import takewhile
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, fields, replace
+from typing import Any
 
-from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
-from halo_forge.sandbox.base import comparable_tier
+from halo_forge.runs.digests import verdict_digest
 from halo_forge.store import RunStore
-from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note
-from halo_forge.verifiers.config import CSHARP_COMPILERS, read_record
+from halo_forge.verifiers.config import read_record
 
 FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
-_VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
-# Earlier versions recorded Ollama as "unknown" if its model came from another registry, so both labels are ignored.
-_IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
-_VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
+VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 OMITTED = "omitted_settings"  # the key for the sampling settings that a server refused
 WEIGHTS_WARNING = "weights_warning"  # the key for the warning that a server's model may have changed
 LACKS_TEMPLATE = "lacks_template"  # the key for a server that refused chat prompts, and got completion prompts instead
@@ -37,21 +31,79 @@ DEVICES, LOAD_TIME, DETERMINISTIC = "devices", "load_time", "deterministic"
 # The model's keys that cover all sessions.
 ACCUMULATED_KEYS = ("engine_version", OMITTED, DEVICES, DETERMINISTIC, REMOTE)
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
-_MAX_PACKAGES_SHOWN = 3
-Hashes = dict[str, dict[str, str]]  # see `problem_hashes`
+FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
+
+Hashes = dict[str, dict[str, str]]
+"""For each kind of hash, its value by problem id. The kinds are those of `problem_hashes`, and two digests."""
+ASKED, JUDGED = "asked", "judged"  # see `halo_forge.runs.digests`
 
 
-def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
-    """The settings that a run stores, made from the `settings` that its result shows."""
+@dataclass(frozen=True, slots=True)
+class ModelIdentity:
+    """A stored model; see `halo_forge.models.base.ModelInfo`. What a run has not recorded is ``None``."""
+
+    name: str | None = None
+    engine: str | None = None
+    engine_version: str | None = None
+    runs_as: list[str] | None = None
+    sha256: str | None = None
+    config_sha256: str | None = None
+    prompt_style: str | None = None
+    thinking: bool | None = None
+    fingerprint: JSONObject | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RunIdentity:
+    """What decides a run's texts and verdicts, read from the settings of any release.
+
+    Attributes:
+        model: ``None`` for a file of samples.
+        judge: the verifier and its options.
+        tools, packages: their versions by name.
+    """
+
+    model: ModelIdentity | None
+    sampling: Mapping[str, Any]
+    prompt_revision: int | None
+    protocol: JSONObject | None
+    judge: JSONObject
+    sandbox_tier: str | None
+    tools: Mapping[str, str]
+    packages: Mapping[str, str]
+    problems: Hashes
+
+    @classmethod
+    def of(cls, settings: JSONObject) -> RunIdentity:
+        model = None
+        if isinstance(stored := settings.get("model"), dict):
+            model = ModelIdentity(**{f.name: stored[f.name] for f in fields(ModelIdentity) if f.name in stored})
+        return cls(
+            model=model,
+            sampling=as_object(settings.get("sampling")),
+            prompt_revision=prompt_revision_of(settings),
+            protocol=settings.get("protocol"),
+            judge=read_record(settings),
+            sandbox_tier=as_object(settings.get("sandbox")).get("tier"),
+            tools=as_object(settings.get("tools")),
+            packages=as_object(settings.get("packages")),
+            problems=stored_hashes(settings),
+        )
+
+
+def stored_settings(settings: JSONObject, problems: ProblemSet, asked: Mapping[str, str] | None = None) -> JSONObject:
+    """The settings that a run stores, made from those that its result shows, and the digests of a model's prompts."""
+    hashes = problem_hashes(problems)
+    if asked is not None:
+        hashes[ASKED] = dict(asked)
+    hashes[JUDGED] = {problem.id: verdict_digest(problem) for problem in problems.problems}
+
     rest = {name: value for name, value in settings.items() if name not in _MAY_CHANGE}
-    return {"format": FORMAT, **rest, "problems": {"name": problems.name, **problem_hashes(problems)}}
+    return {"format": FORMAT, **rest, "problems": {"name": problems.name, **hashes}}
 
 
 def problem_hashes(problems: ProblemSet) -> Hashes:
-    """Three values per problem id: "hashes" covers everything that affects verdicts, and "prompts" only generation.
-
-    "forms" says whether the prompt counts as code. The hashes must not change, and omit `Problem.prompt_seems_code`.
-    """
+    """`Problem.hash`, `prompt_hash`, and whether the prompt counts as code. Earlier releases stored only these."""
     return {
         "hashes": {problem.id: problem.hash for problem in problems.problems},
         "prompts": {problem.id: prompt_hash(problem) for problem in problems.problems},
@@ -60,29 +112,24 @@ def problem_hashes(problems: ProblemSet) -> Hashes:
 
 
 def stored_hashes(identity: JSONObject) -> Hashes:
-    """The `problem_hashes` in the identity of a stored run."""
+    """The `problem_hashes` in the identity of a stored run, and the digests if it has any."""
     problems = as_object(identity.get("problems"))
-    return {kind: dict(as_object(problems.get(kind))) for kind in ("hashes", "prompts", "forms")}
+    kinds = ("hashes", "prompts", "forms", *(kind for kind in (ASKED, JUDGED) if kind in problems))
+    return {kind: dict(as_object(problems.get(kind))) for kind in kinds}
 
 
 def prompt_hash(problem: Problem) -> str:
-    """The hash of a problem's id, prompt, language and sampling settings, without `name_hint` or an agent's files."""
+    """The hash of a problem's id, prompt, language and sampling settings, as its file has them."""
     prompt_only = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
     return replace(prompt_only, suffix=problem.suffix, stop=problem.stop, sampling=problem.sampling).hash
-
-
-def run_differences(first: JSONObject, other: JSONObject) -> list[str]:
-    """How two stored runs differ in what decides texts and verdicts, apart from their problems."""
-    texts = differences(generation_settings(first), generation_settings(other)) or prompt_differences(first, other)
-    return [*texts, *judging_differences(first, other)]
 
 
 def add_engine_version(store: RunStore, version: str, listener: Listener) -> None:
     """Add `version` to the engine versions that the run lists, if it is new. Each of them generated some samples."""
     model = store.identity["model"]
     known = str(model["engine_version"])
-    if version not in known.split(_VERSION_SEPARATOR):
-        versions = f"{known}{_VERSION_SEPARATOR}{version}"
+    if version not in known.split(VERSION_SEPARATOR):
+        versions = f"{known}{VERSION_SEPARATOR}{version}"
         listener(Note(f"note: the engine's version has changed, and the result lists each: {versions}"))
         store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
 
@@ -134,52 +181,3 @@ def add_sandbox(store: RunStore, tier: str, listener: Listener) -> None:
     if tier not in tiers_of(stored):
         listener(Note(f"note: the run has used the {stored['tier']} sandbox, and resumes in the {tier} one"))
         store.update_identity({**store.identity, "sandbox": with_tiers(stored, [tier])})
-
-
-def generation_settings(settings: JSONObject) -> JSONObject:
-    """The settings that decide the generated texts, without those that only describe them."""
-    model = settings.get("model")
-    if isinstance(model, dict):
-        keys = ("engine", "sha256", "config_sha256") if model.get("sha256") else ("engine", "name")
-        # Versions may change within a run, but the rest must not: "cpu float32" in "4.57, torch 2.8, cpu float32".
-        parts = str(model.get("engine_version")).split(_VERSION_SEPARATOR)[0].split(", ")
-        software = list(takewhile(lambda part: "=" not in part, parts))
-        runtime = [part for part in software if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
-        runtime += parts[len(software) :]  # the engine's options, whose values may look like versions
-        model = {**{key: model.get(key) for key in keys}, "runs as": runtime}
-        if model["engine"] in GGUF_ENGINES:  # treat the llama.cpp builds as one, since `auto` may switch them
-            model["engine"] = GGUF_ENGINES[0]
-    sampling = dict(as_object(settings.get("sampling")))
-    if sampling:
-        sampling["prompt_revision"] = prompt_revision_of(settings)
-    if isinstance(shots := sampling.get("few_shot"), dict):  # the set of examples may be renamed
-        sampling["few_shot"] = {name: value for name, value in shots.items() if name != "name"}
-    return {"model": model, "sampling": sampling, "protocol": settings.get("protocol")}
-
-
-def prompt_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
-    """The differences in the chosen prompts, which depend on how a server was started. Unknown ones are left out."""
-    there, now = as_object(stored.get("model")), as_object(requested.get("model"))
-    known = [key for key in ("prompt_style", "thinking") if None not in (there.get(key), now.get(key))]
-    return differences({"model": {key: there[key] for key in known}}, {"model": {key: now[key] for key in known}})
-
-
-def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
-    """The differences in the settings that decide verdicts, which include the packages of Python's environment.
-
-    Only tools that both sides list are compared, because a tool that one side lacks judged none of that side's
-    programs. The exception is a compiler that has replaced another one.
-    """
-    stored_tools, requested_tools = (as_object(run.get("tools")).keys() for run in (stored, requested))
-    compared = stored_tools & requested_tools
-    if stored_tools & CSHARP_COMPILERS and requested_tools & CSHARP_COMPILERS:
-        compared |= CSHARP_COMPILERS
-
-    stored_record, requested_record = read_record(stored), read_record(requested)
-    for record, run in ((stored_record, stored), (requested_record, requested)):
-        record["sandbox"] = {"tier": comparable_tier(as_object(run.get("sandbox")).get("tier"))}
-        record["tools"] = {name: version for name, version in as_object(run.get("tools")).items() if name in compared}
-    packages = differences(as_object(stored.get("packages")), as_object(requested.get("packages")))
-    if len(packages) > _MAX_PACKAGES_SHOWN:
-        packages = [f"{len(packages)} packages of Python, such as {packages[0]}"]
-    return [*differences(stored_record, requested_record), *packages]

@@ -284,8 +284,8 @@ def judge_all(
     work: RemainingWork,
     listener: Listener,
     cancel: threading.Event,
-) -> str | None:
-    """Generate and judge the samples of `work`, and report progress. Returns the error message if generation failed."""
+) -> EngineError | None:
+    """Generate and judge the samples of `work`, and report progress. Returns the error if generation failed."""
     problems_by_id = {problem.id: problem for problem in judging.problems.problems}
     verifier = judging.answer_verifier
     digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
@@ -299,5 +299,5 @@ def judge_all(
         with reporting(counts, listener):
             pipeline.run(work.backlog, work.generate)
     except EngineError as error:
-        return str(error)
+        return error
     return None

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, product
 from operator import itemgetter
 
 from halo_forge._util.files import stem
@@ -19,7 +19,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import files_of_result
+from halo_forge.results.companion_files import files_of_result, verdict_mismatch
 from halo_forge.results.find import is_shell_pattern
 from halo_forge.results.hardware.session import encode_session
 from halo_forge.results.schema import Result
@@ -28,11 +28,14 @@ from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, o
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.identity import (
+    ASKED,
+    FINGERPRINT,
+    JUDGED,
     WEIGHTS_WARNING,
+    Hashes,
     combined_model,
     load_time,
     problem_hashes,
-    run_differences,
     stored_hashes,
     tiers_of,
     with_tiers,
@@ -41,7 +44,8 @@ from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hard
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
-from halo_forge.runs.resume import FINGERPRINT, started_run
+from halo_forge.runs.resume import started_run
+from halo_forge.runs.reuse import is_judged_alike, run_differences
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
@@ -110,18 +114,12 @@ class _ShardResult:
 
     def __post_init__(self) -> None:
         """Refuse files that lack verdicts of the result, as after an incomplete copy or a stopped --rejudge."""
-        stored: defaultdict[int, Counter[str]] = defaultdict(Counter)  # the outcomes of each try
         try:
-            for number, judged in self._tries():
-                stored[number][judged.verdict.outcome] += judged.verdict.score is not None
+            mismatch = verdict_mismatch(self.result)
         except SampleFileError as error:
             raise ResultFileError(f"{error}; {_COPY_ADVICE}") from None
-        for number, counted in self.result.all_tries.items():
-            if (found := (stored[number] & Counter(counted.outcomes)).total()) < counted.samples:
-                files = self.files if number == 1 else self.files.of_try(self.result.feedback, number)
-                what = f"{self.path} counts {pluralise(counted.samples, 'verdict')} in {files.samples}"
-                has = found if found == stored[number].total() else "other verdicts"
-                raise ResultFileError(f"{what}, which has {has}; {_COPY_ADVICE}")
+        if mismatch is not None:
+            raise ResultFileError(f"{self.path} {mismatch}; {_COPY_ADVICE}")
 
     def _tries(self, *, timed: bool = True) -> Iterator[tuple[int, JudgedSample]]:
         first_tries = self.scope.of(read_samples_file(self.files.samples), timed=timed)
@@ -151,7 +149,7 @@ def merge(
     source = os.path.expanduser(shards[0].result.setting("shard", "prompts")) if prompts is None else prompts
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards, identity)
     _note_shorter_prompts(shards, problems, listener)
-    identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems)}
+    identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems), **_digests(shards)}
     if "samples_file" in identity:
         identity["samples_file"]["problems"] = problems.hash
     run = _run_settings(shards, problems, listener)
@@ -294,10 +292,21 @@ def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener:
 
     verifier = shards[0].identity["verifier"]
     problems = adapt_to_verifier(in_language_of(verifier, problems), verifier, listener)
-    if any(problem.hash != judged.get(problem.id) for problem in problems.problems):
+    stored = {"hashes": judged, **_digests(shards)}
+    if not all(problem.id in judged and is_judged_alike(problem, stored) for problem in problems.problems):
         what = f"the problems of {quote_path(source)} have changed, or this version reads them differently"
         raise ResultFileError(f"{what}; {advice}, or run the command of each shard again")
     return problems
+
+
+def _digests(shards: Sequence[_ShardResult]) -> Hashes:
+    """The digests that the shards have stored for their problems."""
+    digests: Hashes = {}
+    for shard, kind in product(shards, (ASKED, JUDGED)):
+        for name, digest in shard.identity["problems"].get(kind, {}).items():
+            if name in shard.scope.problems:
+                digests.setdefault(kind, {})[name] = digest
+    return digests
 
 
 def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> None:

@@ -23,9 +23,11 @@ from halo_forge.models.registry import (
     check_request,
     find_model,
 )
+from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.results.token_limits import MAX_TOKENS_GIVEN
 from halo_forge.runs import identity, step_limit
+from halo_forge.runs.digests import prompt_digest
 from halo_forge.runs.inputs import ChosenProblems, load_few_shot
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import result_file
@@ -154,6 +156,15 @@ class ModelRequest:
             settings["sampling"] |= {name: value for name, value in before.items() if name in own}
         return settings
 
+    def prompt_digests(self, problems: ProblemSet, settings: JSONObject) -> dict[str, str]:
+        """What the model is asked, by problem id. A template that is not detected yet is that of `settings`."""
+        template = self.sampling.fim_template or as_object(settings.get("sampling")).get("fim_template")
+        sampling, is_agent = replace(self.sampling, fim_template=template), self.solver.agent is not None
+        return {problem.id: prompt_digest(problem, sampling, is_agent=is_agent) for problem in problems.problems}
+
+    def stored_settings(self, settings: JSONObject, problems: ProblemSet) -> JSONObject:
+        return identity.stored_settings(settings, problems, self.prompt_digests(problems, settings))
+
     def check(self, judging: Judging) -> None:
         """Raise `UserError` if the model's file is missing, or the stored run cannot be resumed with any model."""
         if self.source.path is not None and not self.source.path.exists():
@@ -164,7 +175,7 @@ class ModelRequest:
         settings = self.assumed_settings(stored, judging)
         if step_limit.raises_limit(stored, self.spec):  # this refusal comes before that of other differences
             step_limit.check_continuable(self.files, stored, settings)
-        requested = identity.stored_settings(settings, judging.problems)
+        requested = self.stored_settings(settings, judging.problems)
         Resumption(self.output, requested, self.spec, judging.problems).check()
 
 

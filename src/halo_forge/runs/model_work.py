@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 
+from halo_forge._util.privacy import without_home
 from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import (
     Sampler,
@@ -17,10 +18,11 @@ from halo_forge.models.base import (
     capabilities,
 )
 from halo_forge.problems import ProblemSet
-from halo_forge.runs import identity
+from halo_forge.runs import identity, reuse
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.generation import Generation, ModelChanges, Quotas
+from halo_forge.runs.identity import FINGERPRINT, RunIdentity
 from halo_forge.runs.inputs import fitting_problems
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.learned import learned_caveats
@@ -28,11 +30,8 @@ from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.opened_model import OpenedModel
 from halo_forge.runs.outputs import Outputs, to_human_eval
 from halo_forge.runs.pipeline import with_unjudgeable
-from halo_forge.runs.resume import (
-    FINGERPRINT,
-    Resumption,
-    check_weights,
-)
+from halo_forge.runs.resume import Resumption, stored_source
+from halo_forge.runs.spec import StageSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.store import JudgedSample, RunStore, Scope
 from halo_forge.tasks.shell import AgentWorkspaces
@@ -74,7 +73,7 @@ class ModelWork(RunWork):
 
         outputs = Outputs.declared(spec, request.output, judging.problems.problems)
         settings = {"model": model.identity(), **request.settings(), **judging.identity()}
-        requested, changes = _compared_with_stored(model, identity.stored_settings(settings, judging.problems))
+        requested, changes = _compared_with_stored(model, request.stored_settings(settings, judging.problems))
         judgeable = {problem.id for problem in problems.problems if problem.fault is None}
         return cls(
             judging=judging,
@@ -156,14 +155,23 @@ def _compared_with_stored(model: OpenedModel, requested: JSONObject) -> tuple[JS
     if model.gguf_file is not None:
         requested = with_earlier_model_hash(requested, stored, model.gguf_file)
 
-    prompts = tuple(identity.prompt_differences(stored, requested))  # --tries gives a base model chat prompts
+    # --tries gives a base model chat prompts.
+    prompts = tuple(reuse.style_differences(RunIdentity.of(stored), RunIdentity.of(requested)))
     if not isinstance(model.engine, ServesWeights):
         return requested, ModelChanges(prompts)
 
     fingerprint = model.engine.fingerprint()
-    weights, note = check_weights(stored, fingerprint)
+    weights, note = reuse.check_weights(stored, fingerprint, other_address=_other_address(model))
     requested = requested | {"model": requested["model"] | {FINGERPRINT: fingerprint}}
     return requested, ModelChanges(weights + prompts, note)
+
+
+def _other_address(model: OpenedModel) -> str | None:
+    """The server of a decision's stored samples, if it is another one. A decision finds them by the model's name."""
+    if not isinstance(model.request.spec, StageSpec):
+        return None
+    source = stored_source(model.request.files)
+    return None if source == without_home(model.engine.info.source) else source
 
 
 def _binding(changes: ModelChanges, model: OpenedModel, problems: ProblemSet) -> tuple[str, ...]:

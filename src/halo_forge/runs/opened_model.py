@@ -76,7 +76,9 @@ class OpenedModel:
 
     def identity(self) -> JSONObject:
         """The model as a run stores it. It keeps a server's own name, because nothing else identifies that model."""
-        return {key: value for key, value in self._facts().items() if key not in ("source", "size_bytes")}
+        stored = {key: value for key, value in self._facts().items() if key not in ("source", "size_bytes")}
+        runs_as = self.engine.info.runs_as
+        return stored if runs_as is None else stored | {"runs_as": list(runs_as)}
 
     def description(self, store: RunStore) -> JSONObject:
         """The model as a result shows it, with the engine versions and refused settings of all sessions."""
@@ -88,6 +90,7 @@ class OpenedModel:
 
     def _facts(self) -> JSONObject:
         facts = asdict(self.engine.info)
+        del facts["runs_as"]  # a reader sees it in the engine's version
         if self.request.solver.agent is not None:  # the output of its commands varies
             facts["deterministic"] = False
         if stages := facts.pop("stages"):

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import HOW_TO_RESUME, ResultFileError, StoreError, pluralise
+from halo_forge.errors import HOW_TO_RESUME, EngineError, NeedsNewRun, ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
@@ -31,12 +31,11 @@ from halo_forge.store.lines import encode_line, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
-from halo_forge.types.events import Finished, Listener, Note, waiting
+from halo_forge.types.events import Finished, Listener, Note, NoteKind, waiting
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
-OLD_VERDICTS_NOTE = "note: the stored verdicts come from"
 STOPPED_EARLY_NOTE = "generating stopped early: "
 _RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
@@ -61,7 +60,7 @@ def deliver(
     store: RunStore,
     listener: Listener,
     *,
-    failure: str | None = None,
+    failure: EngineError | None = None,
     advice: str = HOW_TO_RESUME,
     model_names: Mapping[str, str] | None = None,
 ) -> Result:
@@ -85,10 +84,11 @@ def deliver(
         _write_swe_bench_files(result, problems, store, model_names)
     listener(Finished(result))
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
-        listener(Note(f"{OLD_VERDICTS_NOTE} {describe_judges(result)}; {how_to_judge_again(result, ())}"))
+        origin = f"the stored verdicts come from {describe_judges(result)}"
+        listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}", kind=NoteKind.OLD_VERDICTS))
     if failure is not None:
-        remedy = "" if "--fresh" in failure else f"; {advice}"  # a run that has to start over can't be resumed
-        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}{remedy}"))
+        remedy = "" if isinstance(failure, NeedsNewRun) else f"; {advice}"
+        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}{remedy}", kind=NoteKind.STOPPED_EARLY))
     if result.total_unscored:
         scope = Scope({problem.id for problem in problems.problems}, result.setting("samples"))
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))

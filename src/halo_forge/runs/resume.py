@@ -1,4 +1,4 @@
-"""Opens a run on disk, and decides whether the stored run can be resumed with the current settings.
+"""Opens a run on disk, and resumes the stored run if `halo_forge.runs.reuse` allows that.
 
 A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three questions are asked in turn:
 
@@ -10,19 +10,19 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.errors import JudgedDifferently, StoreError, pluralise
+from halo_forge.errors import JudgedDifferently, StoreError
 from halo_forge.models.messages import as_object
-from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.results.token_limits import TokenLimits
-from halo_forge.runs import step_limit
+from halo_forge.runs import reuse, step_limit
 from halo_forge.runs.earlier_versions import earlier_problems
-from halo_forge.runs.identity import FORMAT, Hashes, generation_settings, judging_differences, stored_hashes
+from halo_forge.runs.identity import ASKED, FORMAT, JUDGED, Hashes, RunIdentity, stored_hashes
 from halo_forge.runs.judging import with_cluster_of_result
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec, StageSpec
 from halo_forge.runs.token_limit import HigherLimit, with_limits_of
@@ -30,7 +30,6 @@ from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     EARLIER_TIMES,
-    differences,
     different_run,
     files_with_work,
     join_differences,
@@ -38,14 +37,13 @@ from halo_forge.store.identity import (
     resumed_identity,
 )
 from halo_forge.store.lines import decode_judged, encode_document, intact_lines
+from halo_forge.store.ownership import read_document
 from halo_forge.store.reopening import read_cut
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
-from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
-
-FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
+from halo_forge.version import PROMPT_REVISION
 
 
 def started_run(files: RunFiles) -> JSONObject:
@@ -63,6 +61,14 @@ def start_over(spec: RunSpec) -> RunSpec:
         return spec
     RunStore.open(files.result, identity, fresh=True).close()
     return spec.model_copy(update={"fresh": False})
+
+
+def stored_source(files: RunFiles) -> str | None:
+    """The path or the address of a run's model in its last session; ``None`` if no file shows it."""
+    for file in (files.pending, files.result):
+        with suppress(OSError, ValueError, LookupError, TypeError):
+            return str(read_document(file)["run"]["model"]["source"])
+    return None
 
 
 def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
@@ -89,28 +95,6 @@ def stored_default_limit(spec: RunSpec, outputs: Iterable[Path]) -> int | None:
         if limits is not None and limits.is_former_default and limits.think_budget == spec.think_budget:
             return limits.max_tokens
     return None
-
-
-def check_weights(stored: JSONObject, fingerprint: JSONObject) -> tuple[tuple[str, ...], Note | None]:
-    """Check that a server still has the weights of the `started_run`, given its current `fingerprint`.
-
-    Returns the difference that forbids resuming, if any, and a note for the user if the check is not conclusive.
-    """
-    if not stored:
-        return (), None
-    before = as_object(stored.get("model")).get(FINGERPRINT)
-    comparison = compare_fingerprints(dict(as_object(before)), fingerprint)
-    advice = "if the model has changed, add --fresh"
-    if comparison.match is Match.OTHER:
-        return (f"the server has other weights now: {comparison.observed}",), None
-    if comparison.match is Match.UNSURE:
-        causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
-        warning = f"WARNING: the server's model may have changed: {comparison.observed}; {causes}; {advice}"
-        return (), Note(warning, alarming=True)
-    if comparison.match is Match.UNKNOWN:
-        why = "an earlier version stored the run" if before is None and fingerprint else "the server does not show that"
-        return (), Note(f"note: whether the server still has the same weights was not checked, because {why}; {advice}")
-    return (), None
 
 
 class Resumption:
@@ -228,36 +212,29 @@ class Resumption:
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
         hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
+        binding = self._binding_hashes(files, hashes or {}, requested["problems"])
+        there, now = replace(RunIdentity.of(stored), problems=binding), RunIdentity.of(requested)
+
+        changes = [*self.other_differences, *reuse.text_changes(there, now)]
         if hashes is None:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
             advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
-            changes = [f"other problems{advice}"]
-        else:
-            hashes = self._binding_hashes(files, hashes, requested["problems"])
-            changes = _problem_changes("prompt or sampling", hashes, requested["problems"], _prompt_kinds(requested))
-        changes += self.other_differences
-        changes += differences(generation_settings(stored), generation_settings(requested))
-        if changes or hashes is None:
-            raise different_run(files, [*changes, *judging_differences(stored, requested)])
-        return hashes
+            changes.insert(0, f"other problems{advice}")
+        if changes:
+            raise different_run(files, [*changes, *reuse.judging_differences(there, now)])
+        return binding
 
     def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Hashes) -> Hashes:
         """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-        if not _problem_changes("anything", stored, requested, stored.keys()):  # no need to read the samples
+        if not reuse.changed_problems(stored, requested, stored.keys()):  # no need to read the samples
             return stored
 
         progress = peek(files)
         unjudged = requested["hashes"].keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
         waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
         unanswered = unjudged - {self.renamed.get(name, name) for name, _ in (*waiting, *read_cut(files))}
-        unbound = {"hashes": unjudged, "prompts": unanswered, "forms": unanswered}
+        unbound = {"hashes": unjudged, JUDGED: unjudged, ASKED: unanswered, "prompts": unanswered, "forms": unanswered}
         return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
-
-
-def _prompt_kinds(settings: JSONObject) -> tuple[str, ...]:
-    """The kinds of `Hashes` that decide the prompts of a run; see `SamplingSettings.treats_prompt_as_code`."""
-    ignores_forms = prompt_revision_of(settings) in (None, FIRST_PROMPT_REVISION) or "protocol" in settings
-    return ("prompts",) if ignores_forms else ("prompts", "forms")
 
 
 def _has_verdicts(files: RunFiles) -> bool:
@@ -267,8 +244,7 @@ def _has_verdicts(files: RunFiles) -> bool:
 
 def _check_same_verdicts(files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
     """Raise `StoreError` if the stored verdicts are of other settings."""
-    changes = judging_differences(stored, requested)
-    changes += _problem_changes("tests", hashes, requested["problems"], ("hashes", "forms"))
+    changes = reuse.verdict_changes(replace(RunIdentity.of(stored), problems=hashes), RunIdentity.of(requested))
     if not changes:
         return
     what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
@@ -290,14 +266,16 @@ def _extended_identity(stored: JSONObject, requested: JSONObject, hashes: Hashes
         "format": stored["format"] if keeps_format else FORMAT,
         "model": stored.get("model"),  # lists the engine versions of all sessions
         "sandbox": stored["sandbox"] if keeps_verdicts else requested["sandbox"],
-        "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
+        "problems": {"name": problems["name"], **_joined_hashes(hashes, stored_hashes(requested), keeps_verdicts)},
         "tools": {**earlier_tools, **requested["tools"]},
     }
 
 
-def _problem_changes(what: str, stored: Hashes, requested: Hashes, kinds: Collection[str]) -> list[str]:
-    def has_changed(name: str) -> bool:
-        return any(name in stored[kind] and stored[kind][name] != requested[kind][name] for kind in kinds)
-
-    changed = list(filter(has_changed, requested["hashes"]))
-    return [f"{what} of {pluralise(len(changed), 'problem')}, such as '{changed[0]}'"] if changed else []
+def _joined_hashes(stored: Hashes, requested: Hashes, keeps_verdicts: bool) -> Hashes:
+    """The hashes of both. Work that was stored without a digest gets none, because its inputs were not observed."""
+    with_work = {ASKED: stored["prompts"], JUDGED: stored["hashes"] if keeps_verdicts else {}}
+    joined = dict(stored)
+    for kind, values in requested.items():
+        if new := {name: value for name, value in values.items() if name not in with_work.get(kind, ())}:
+            joined[kind] = stored.get(kind, {}) | new
+    return joined

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from halo_forge.errors import EngineError, StoreError, quote_path
+from halo_forge.errors import NeedsNewRun, StoreError, quote_path
 from halo_forge.models.base import ContinuesAnswers, Engine, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.results.token_limits import LIMIT_KEYS, MAX_TOKENS_GIVEN, TokenLimits
 from halo_forge.runs.pipeline import generate_requested
@@ -112,7 +112,7 @@ def generate_or_finish(
             elif _is_reproducible(engine, settings.of(problem)):
                 yield replace(request, cut=None)
             else:
-                raise EngineError(_cannot_continue(engine, cut))
+                raise NeedsNewRun(_cannot_continue(engine, cut))
 
     yield from generate_requested(sampler, for_engine(), cancel)
     yield from unchanged

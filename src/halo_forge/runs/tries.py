@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
 
-from halo_forge.errors import pluralise
+from halo_forge.errors import EngineError, pluralise
 from halo_forge.models.base import GenerationRequest
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.schema import Result
@@ -58,8 +58,8 @@ class LaterTries:
     load: Callable[[], None]
     outage_s: Callable[[], float | None]
 
-    def run(self, first_tries: Iterable[JudgedSample], tries: int) -> str | None:
-        """Generate and judge what is missing of tries 2 to `tries`. Returns the error message if generation failed."""
+    def run(self, first_tries: Iterable[JudgedSample], tries: int) -> EngineError | None:
+        """Generate and judge what is missing of tries 2 to `tries`. Returns the error if generation failed."""
         self.store.finish()  # sync first, so that a later try is never on disk without the try before it
         failures = {judged.sample.key: _failure((), judged) for judged in first_tries if judged.verdict.score == 0}
         for number in range(2, tries + 1):
@@ -77,7 +77,7 @@ class LaterTries:
                         failures[key] = _failure(previous[key].answered_with(judged.sample.feedback), judged)
         return None
 
-    def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
+    def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> EngineError | None:
         counts = Counts(len(failures), try_number=number, outage_s=self.outage_s)
         for stored in store.read_judged():
             if stored.sample.key in failures:

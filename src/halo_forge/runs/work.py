@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from itertools import chain
 
-from halo_forge.errors import Cancelled, pluralise
+from halo_forge.errors import Cancelled, EngineError, pluralise
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import Outputs
@@ -58,7 +58,7 @@ class WorkDone:
     """
 
     model: JSONObject
-    failure: str | None = None
+    failure: EngineError | None = None
     caveats: tuple[Caveat, ...] = ()
     model_names: Mapping[str, str] | None = None
     notes: tuple[Note, ...] = ()

@@ -19,7 +19,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, fields
 from pathlib import Path
 
-from halo_forge.errors import StoreError
+from halo_forge.errors import StoreError, WriteFailed
 from halo_forge.types import Feedback
 from halo_forge.types.verdict import MAX_TRIES
 
@@ -107,7 +107,7 @@ def store_errors(path: Path, advice: str = "choose another --output") -> Iterato
     except OSError as error:
         if remedy := _REMEDIES.get(error.errno or 0):
             advice = f"{remedy} and run the command again; if it had --fresh and has stored new work, leave that out"
-        raise StoreError(f"cannot write {path}: {error.strerror or error}; {advice}") from error
+        raise WriteFailed(f"cannot write {path}: {error.strerror or error}; {advice}") from error
 
 
 def lock(path: Path) -> int:

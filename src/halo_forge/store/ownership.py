@@ -152,11 +152,12 @@ def free_backup_path(path: Path) -> Path:
     return next(candidate for candidate in candidates if not os.path.lexists(candidate))
 
 
-def set_aside(path: Path) -> None:
-    """Rename a declared file or folder to its `free_backup_path`, if it exists."""
-    if path.exists():
-        with store_errors(path):
-            path.rename(free_backup_path(path))
+def set_aside(path: Path) -> Path | None:
+    """Rename a declared file or folder to its `free_backup_path`, if it exists. Returns that path."""
+    if not path.exists():
+        return None
+    with store_errors(path):
+        return path.rename(free_backup_path(path))
 
 
 def check_movable(folder: Path, outputs: Iterable[Output]) -> list[Path]:

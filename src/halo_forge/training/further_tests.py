@@ -34,7 +34,7 @@ def why_not_greedy(plan: Plan, paths: RunPaths) -> str | None:
     """Why there is no greedy test; ``None`` if there is one. Whether a model thinks is known after its baseline."""
     if plan.has_own_temperatures:
         return "some problems have their own temperature"
-    if plan.greedy_test or plan.tested.temperature == 0:
+    if plan.greedy_test or plan.tests_greedily:
         return None
     if plan.greedy_test is False:
         return "of --no-greedy-test"
@@ -63,7 +63,7 @@ def greedy_test(plan: Plan, paths: RunPaths) -> FurtherTest | None:
         return None
     problems = TestSet(plan.prompts, "", plan.test, plan.concepts)
     models = (BASELINE, FINAL) if plan.control is None else (BASELINE, FINAL, SHAM)
-    folder = paths.root if plan.tested.temperature == 0 else paths.greedy  # the main test may be greedy already
+    folder = paths.root if plan.tests_greedily else paths.greedy  # the main test may be greedy already
     return FurtherTest("greedy", problems, GREEDY, folder, models)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import filecmp
 import threading
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,6 +12,7 @@ from halo_forge.models.directories import resolve
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.preview import local_path
 from halo_forge.models.registry import ModelSource
+from halo_forge.store.ownership import set_aside
 from halo_forge.training.plan import CyclePaths
 from halo_forge.training.spec import LoraSettings, weight_type
 from halo_forge.types.events import Listener, Note, waiting
@@ -49,9 +51,16 @@ class Exporter:
         write_gguf(resolve(model), file, self.weights, None, self.tools, lambda stage: None, original)
 
     def export(self, paths: CyclePaths, listener: Listener) -> None:
-        """Write the file of a finished training, and say where it is."""
-        with waiting(listener, f"writing {paths.gguf}"):
-            self.write(paths.final_model, paths.gguf)
+        """Write the file of a finished training, and say where it is. A different file in its place is kept."""
+        earlier = set_aside(paths.gguf)  # its header can't show which training wrote it
+        try:
+            with waiting(listener, f"writing {paths.gguf}"):
+                self.write(paths.final_model, paths.gguf)
+        finally:
+            if earlier is not None and (not paths.gguf.exists() or filecmp.cmp(earlier, paths.gguf, shallow=False)):
+                earlier.replace(paths.gguf)
+            elif earlier is not None:
+                listener(Note(f"note: the earlier {paths.gguf.name} differs, and is kept as {earlier}"))
         listener(Note(f"for llama.cpp: {paths.gguf} ({self.weights})"))
 
 

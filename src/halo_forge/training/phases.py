@@ -33,6 +33,7 @@ from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import as_model_name
 from halo_forge.problems.fingerprints import Fingerprint
+from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
 from halo_forge.results.schema import ProblemCount, Result, TryCount
@@ -54,8 +55,8 @@ from halo_forge.training.merged import was_dropped_since
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher, teacher_errors
-from halo_forge.types import Feedback, JSONObject, PromptStyle
-from halo_forge.types.events import Counted, Event, Finished, Listener, Note, Waiting, waiting
+from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types.events import Counted, Event, Finished, Listener, Note, NoteKind, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -355,7 +356,7 @@ class PhaseRunner:
             nonlocal reason
             if isinstance(event, Note) and not self.cancel.is_set():  # only the training knows whether it stops
                 event = replace(event, text=event.text.removesuffix(f"; {HOW_TO_RESUME}"))
-            if isinstance(event, Note) and event.text.startswith(STOPPED_EARLY_NOTE):
+            if isinstance(event, Note) and event.kind is NoteKind.STOPPED_EARLY:
                 reason = f": {event.text.removeprefix(STOPPED_EARLY_NOTE)}"
             else:
                 self.listener(event)
@@ -399,10 +400,9 @@ def _has_current_ids(result: Path) -> bool:
 
 def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> bool:
     """Whether the samples that a phase had are still there. A file of them may have been deleted or damaged."""
-    counts = {run.samples: record.get("samples") or result.get("samples", {}).get("total", 0)}
-    for number, later in result.get("later_tries", {}).items():
-        counts[run.of_try(Feedback.ERRORS, int(number)).samples] = later["samples"]
-    return all(_count_samples(file) >= count for file, count in counts.items())
+    if not has_its_verdicts(Result.model_validate(result | {"path": str(run.result)})):
+        return False
+    return _count_samples(run.samples) >= int(record.get("samples", 0))  # the result lacks the later rounds
 
 
 def _count_samples(file: Path) -> int:

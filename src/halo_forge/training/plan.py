@@ -13,6 +13,7 @@ from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
 from halo_forge.training.select import SelectionRules
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import JSONObject
+from halo_forge.types.problem import is_greedy
 
 PLAN = "plan.json"
 SPLITS = ("train", "dev", "test")
@@ -127,6 +128,11 @@ class Plan:
     def seed_of(self, cycle: int) -> int:
         """The sampling seed of a RAFT cycle. Cycle 0 gives the seed for evaluating a model."""
         return self.seed + _SEED_STRIDE * cycle
+
+    @property
+    def tests_greedily(self) -> bool:
+        """Whether the main test is greedy, so that no further one is needed."""
+        return is_greedy(self.tested.temperature, self.settings.top_k)
 
     @property
     def trained_on(self) -> str:

@@ -1,6 +1,7 @@
 """Starts a RAFT run in its directory, or resumes the run that is stored there if the new plan allows that.
 
-Limits: the base model and an agent's files are identified by their paths, so they must not be changed during a run.
+The base model is identified by its content. A run up to version 1.2 has recorded only its path.
+Limits: an agent's configuration is identified by its path, so it must not be changed between the phases of a run.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from halo_forge.errors import StoreError
 from halo_forge.models.directories import Checkpoint, has_whole_weights, model_directory
 from halo_forge.results.token_limits import TokenLimits
 from halo_forge.runs.identity import FORMAT
+from halo_forge.runs.reuse import content_of
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
@@ -34,6 +36,7 @@ from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
 _CHANGEABLE_FIELDS = frozenset({"training", "rules", "processes", "control", "cycles"})  # until the final test
+_BASE_CONTENT = "base_content"
 _IGNORED_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics")  # no effect on the outcome
 
 
@@ -75,7 +78,8 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
     set_aside_from(paths.root, earlier_work)
     sessions = _end_killed_session(paths)
 
-    stored, requested = _read_plan(paths), plan.identity()
+    stored = _read_plan(paths)
+    requested = _identity(plan, stored)
     if stored is None:
         files.atomic_write(paths.plan, [encode_document(requested)])
     elif _check_changes(paths, stored, requested):
@@ -93,7 +97,14 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
 def check_resumable(paths: RunPaths, plan: Plan, *, knows_base: bool) -> None:
     """Raise the `StoreError` that `claim` would raise if the directory holds another run. Nothing is written."""
     if (stored := _read_plan(paths)) is not None:
-        _check_changes(paths, stored, plan.identity() | ({} if knows_base else {"base": stored["base"]}))
+        same_base = {key: stored[key] for key in ("base", _BASE_CONTENT) if key in stored}
+        _check_changes(paths, stored, _identity(plan, stored) if knows_base else plan.identity() | same_base)
+
+
+def _identity(plan: Plan, stored: JSONObject | None) -> JSONObject:
+    """The plan as it is stored. A run that began without a record of its base model's content gets none."""
+    content = content_of(plan.base) if stored is None or _BASE_CONTENT in stored else None
+    return plan.identity() | ({} if content is None else {_BASE_CONTENT: content})
 
 
 def _read_plan(paths: RunPaths) -> JSONObject | None:
@@ -108,7 +119,7 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored, paths)), _relevant_settings(requested)
     changeable = _changeable_fields(paths)
-    if old["base"] != new["base"] and _has_moved(stored, Path(new["base"])):
+    if old["base"] != new["base"] and _has_moved(stored, requested):
         changeable |= {"base"}
     if _has_corrected_problems(paths, stored, requested):
         changeable |= {*SPLITS, "hashes"}
@@ -121,8 +132,13 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     return bool(differences(old, new))
 
 
-def _has_moved(stored: JSONObject, base: Path) -> bool:
-    """Whether the stored run's model, typed as a relative path, was moved or copied to `base` with its project."""
+def _has_moved(stored: JSONObject, requested: JSONObject) -> bool:
+    """Whether the requested base model is the stored one at another path."""
+    if _BASE_CONTENT in stored:
+        return bool(stored[_BASE_CONTENT] == requested.get(_BASE_CONTENT))
+
+    # It was typed as a relative path, and has been moved or copied with its project.
+    base = Path(requested["base"]).resolve()
     directory, earlier = model_directory(Path(stored["model"])), Path(stored["base"])
     if directory is None or directory.resolve() != base:
         return False

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from halo_forge.types import Estimate, Outcome
@@ -20,12 +21,21 @@ if TYPE_CHECKING:
 REDRAW_S = 0.2  # how often a `Counted` is repeated if its detail changes by itself
 
 
+class NoteKind(Enum):
+    """The notes that a command with several runs passes on in its own way."""
+
+    PARTIAL_RUN = auto()
+    OLD_VERDICTS = auto()
+    STOPPED_EARLY = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class Note:
     """A one-line message for the user. `alarming` marks a warning that must not be overlooked."""
 
     text: str
     alarming: bool = False
+    kind: NoteKind | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

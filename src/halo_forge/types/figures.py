@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from halo_forge.types.usage import Usage
 
@@ -40,6 +40,7 @@ class Caveat:
         advice: what to do about it, also without a full stop; empty if nothing can be done.
         problems: how many problems it concerns; ``None`` if that is not known.
         samples: how many samples it concerns; ``None`` if that is not known.
+        option: the option whose higher value would remove it, if that is known. Otherwise a result omits the key.
     """
 
     kind: str
@@ -47,6 +48,7 @@ class Caveat:
     advice: str = ""
     problems: int | None = None
     samples: int | None = None
+    option: str | None = field(default=None, compare=False, metadata={"exclude_if": lambda option: option is None})
 
     def __str__(self) -> str:
         return f"{self.what}; {self.advice}." if self.advice else f"{self.what}."

@@ -105,6 +105,11 @@ class SamplingOverrides:
     system_prompt: str | None = None
 
 
+def is_greedy(temperature: float | None, top_k: int | None = None) -> bool:
+    """Whether these settings always choose the likeliest token. An unknown setting is ``None``."""
+    return temperature == 0 or top_k == 1
+
+
 @dataclass(frozen=True, slots=True)
 class OutputComparison:
     """How a problem's output is compared with the expected output.
@@ -399,18 +404,11 @@ class Problem:
 
     @cached_property  # a run asks several times, and tests may have many megabytes
     def hash(self) -> str:
-        """SHA-256 (first 16 hex digits) of everything that affects a verdict or a generation.
+        """SHA-256 (first 16 hex digits) of a problem's prompt and tests.
 
-        Seeds are derived from it and runs are resumed by it, so the hash of a problem must never change. That is why
+        Seeds are derived from it and results are paired by it, so the hash of a problem must never change. That is why
         every field is listed explicitly, and why a new field may be included only when it is not at its default.
-
-        Category, concept, difficulty and submissions are left out, because they affect no verdict. Neither did the
-        reference solution and a false `in_process` when the first hashes were stored.
-        `fault` is left out because it contains the file's name, and `texts` because the prompt repeats them.
-        `history` is left out because it belongs to one sample and does not make this a different problem.
-        The output limit is left out because Kattis packages had their hashes before that limit was read, and
-        `prompt_seems_code` for the same reason. `group`, `shared_characters` and `prompt_tokens` only describe
-        the prompt.
+        Whether stored work is still valid is decided by `halo_forge.runs.digests`, which covers the other fields too.
         """
         comparison = _pick(self.comparison, "match", "tolerance")
         if not self.comparison.case_sensitive:

@@ -54,4 +54,4 @@ def test_mistakes_are_said_in_a_line(name: str, text: str, said: str) -> None:
 
 
 def test_what_only_places_the_work_is_not_shown() -> None:
-    assert shown(engine_options({"tensor_parallel_size": "2", "quantization": "fp8"})) == ", quantization=fp8"
+    assert shown(engine_options({"tensor_parallel_size": "2", "quantization": "fp8"})) == ["quantization=fp8"]

@@ -21,7 +21,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.results.revisions import how_to_judge_again, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
-from halo_forge.runs.identity import run_differences
+from halo_forge.runs.reuse import run_differences
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.training.spec import RaftSpec
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig

@@ -16,8 +16,9 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
-from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
-from halo_forge.runs.resume import Resumption, check_weights, start_over, started_run, stored_prompt_revision
+from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, stored_settings
+from halo_forge.runs.resume import Resumption, start_over, started_run, stored_prompt_revision
+from halo_forge.runs.reuse import check_weights, run_differences
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.events import Note

@@ -175,3 +175,4 @@ class Build:
     gpus: tuple[Gpu, ...]
     load: Callable[[ServerPlan, threading.Event], RunningModel]  # starts a server; raises `ModelError` or `Cancelled`
     is_pinned: bool  # whether this is the bundled build, which is known to support the newest request fields
+    settings: tuple[str, ...] = ()  # what else affects its output

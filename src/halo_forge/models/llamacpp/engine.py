@@ -141,11 +141,13 @@ class LlamaCppEngine:
         self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
         self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True, closes_thinking=True)
+        runs_as = (*build.settings, *options.shown)
         self.info = ModelInfo(
             name=path.stem if name is None else name,
             source=str(path),
             engine=build.engine,
-            engine_version=f"{build.program}{backend} {build.version}{options.shown}",
+            engine_version=", ".join([f"{build.program}{backend} {build.version}", *runs_as]),
+            runs_as=runs_as,
             sha256=sha256_of(path),
             deterministic=build.is_pinned and self._is_batch_invariant and header.matrix_types <= _INVARIANT_TYPES,
         )

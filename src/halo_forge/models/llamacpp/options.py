@@ -83,8 +83,8 @@ class LlamaOptions:
         return cls(**values)
 
     @property
-    def shown(self) -> str:
-        """The options that affect the model's output, as a suffix for the engine version: ``, cache_type=q8_0``."""
+    def shown(self) -> list[str]:
+        """The options that affect the model's output, such as ``cache_type=q8_0``."""
         template = self.template
         values = {
             "context": self.context,
@@ -93,7 +93,7 @@ class LlamaOptions:
             "ubatch_size": self.ubatch_size,
             "chat_template": None if template is None else hashlib.sha256(template.encode()).hexdigest()[:8],
         }
-        return "".join(f", {name}={value}" for name, value in values.items() if value is not None)
+        return [f"{name}={value}" for name, value in values.items() if value is not None]
 
     def for_long_prompts(self) -> LlamaOptions:
         """The options for long conversations on a CPU. Their defaults give up reproducible texts for speed.

@@ -80,14 +80,16 @@ def build() -> Build:
         )
     version_line = re.search(r"^version: (.*)", _run_with_option(program, "--version"), re.MULTILINE)
     version = "-".join(re.findall(r"[\w.]+", version_line[1])) if version_line else "0"
-    if files := _config_files():
-        version += f", config.ini {hashlib.sha256(b''.join(files.values())).hexdigest()[:8]}"
+    files = _config_files()
+    settings = (f"config.ini {hashlib.sha256(b''.join(files.values())).hexdigest()[:8]}",) if files else ()
     all_gpus = listed_gpus(_run_with_option(program, "--list-devices"))
     # The build number: 9222 in "9222 (1a2b3c4)" or in "… (build 9222, …".
     number = re.search(r"^\d+(?= )|(?<=build )\d+", version_line[1]) if version_line else None
     is_old_build = number is not None and 1 < int(number[0]) < _QUIET_BUILD  # a build without git's history has 0 or 1
     load = partial(_load, program, is_old_build)
-    return Build(engine=NAME, program=NAME, version=version, gpus=all_gpus, load=load, is_pinned=False)
+    return Build(
+        engine=NAME, program=NAME, version=version, gpus=all_gpus, load=load, is_pinned=False, settings=settings
+    )
 
 
 def listed_gpus(listing: str) -> tuple[Gpu, ...]:

@@ -65,8 +65,7 @@ class OpenVinoEngine(DecoderEngine):
         if (reason := export_obstacle(weights, config)) is not None:
             raise EngineUnfit(f"engine openvino cannot run {path}: {reason}; try --engine transformers")
         tokenizer = read_prompt_tokenizer(weights, settings, path)
-        version = f"{openvino.get_version()}, cpu float32"
-        info = weights.info(name, source, "openvino", version, deterministic=True)
+        info = weights.info(name, source, "openvino", openvino.get_version(), "cpu float32", deterministic=True)
         export_once = cache(lambda: export_graph(weights, str(info.sha256)))
         if not dry_run:
             export_once()  # export now, while the registry can still fall back to another engine

@@ -120,6 +120,7 @@ class OpenAIEngine:
             source=f"{address.base}{'' if address.api is None else address.api.value}#{model.name}",
             engine="openai",
             engine_version=f"httpx {httpx.__version__}, server: {model.kind.name}",
+            runs_as=(f"server: {model.kind.name}",),
             deterministic=False,
         )
         self._loop = EventLoopThread()

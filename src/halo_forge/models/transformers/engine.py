@@ -79,8 +79,8 @@ class TransformersEngine(DecoderEngine):
         device = choose_device()
         dtype_name = choose_dtype(config, weights, device) if dtype is None else dtype
         tokenizer = read_prompt_tokenizer(weights, settings, path)
-        version = f"{transformers.__version__}, torch {torch.__version__}, {device} {dtype_name}"
-        info = weights.info(name, source, "transformers", version)
+        version = f"{transformers.__version__}, torch {torch.__version__}"
+        info = weights.info(name, source, "transformers", version, f"{device} {dtype_name}")
         self.on_processors = device == "cpu"
         self.device = device
         self.placement = placement_on(device)

@@ -107,8 +107,8 @@ class VllmEngine:
         self.settings = settings
         self.tokenizer = read_prompt_tokenizer(weights, settings, path)
         self.prompt_choice = self.tokenizer.prompt_choice
-        engine_version = f"{_vllm_version()}, torch {torch.__version__}, {device} {dtype}{shown(user_options)}"
-        self.info = weights.info(name, source, "vllm", engine_version)
+        version = f"{_vllm_version()}, torch {torch.__version__}"
+        self.info = weights.info(name, source, "vllm", version, f"{device} {dtype}", *shown(user_options))
         self._process: VllmProcess | None = None
         length = int(self._arguments["max_model_len"])
         self.context = context_of(config) if length == _AUTO_LENGTH else length  # updated once vLLM has started

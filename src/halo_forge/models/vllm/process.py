@@ -186,9 +186,9 @@ def engine_options(options: Mapping[str, str]) -> dict[str, Any]:
     }
 
 
-def shown(options: Mapping[str, Any]) -> str:
-    """The options that may change a model's output, for the result file: ``, quantization=fp8``."""
-    return "".join(f", {name}={value}" for name, value in sorted(options.items()) if name not in _PERFORMANCE_OPTIONS)
+def shown(options: Mapping[str, Any]) -> list[str]:
+    """The options that may change a model's output, for the result file: ``quantization=fp8``."""
+    return [f"{name}={value}" for name, value in sorted(options.items()) if name not in _PERFORMANCE_OPTIONS]
 
 
 def _parse_option(name: str, text: str, types: Mapping[str, str]) -> Any:

@@ -18,6 +18,7 @@ from halo_forge.models.registry import find_model
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, picklable
+from halo_forge.runs.digests import verdict_digest
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.fields import SCRIPTED
@@ -46,13 +47,13 @@ class CheckRequest:
         specs: the runs by title. Each spec has its ``output`` set.
         alpha: the significance level at which two of the models will be compared.
         dry_run: if true, also open the engines and query the servers, but build no environment.
-        kept_result: given a spec and its digest, the stored result for which the caller will skip that run, if any.
+        kept_result: given a run, its judge and its digest, the stored result for which it is skipped, if any.
     """
 
     specs: Mapping[str, RunSpec]
     alpha: float
     dry_run: bool
-    kept_result: Callable[[RunSpec, str], Result | None] | None = None
+    kept_result: Callable[[ModelRequest, Judging, str], Result | None] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +101,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     asked = ModelRequest.of(spec, chosen, ignore)
                     asked.check(judging)
                     digests[title] = _digest(spec, judging, asked.settings()["sampling"])
-                    kept = None if request.kept_result is None else request.kept_result(spec, digests[title])
+                    kept = None if request.kept_result is None else request.kept_result(asked, judging, digests[title])
                     problems = judging.problems if kept is None else _measured(judging.problems, kept)
                     planner = Planner(asked)
                     workload = planner.workload(problems)
@@ -136,8 +137,8 @@ def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings["model"] = os.path.relpath(str(spec.model).removeprefix("@").removeprefix(SCRIPTED))
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
-    labels = [(p.category, p.group, p.difficulty) for p in judging.problems.problems]  # not in a problem's hash
-    content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), labels, _file_states(spec)]
+    problems = [(verdict_digest(p), p.category, p.group, p.difficulty) for p in judging.problems.problems]
+    content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), problems, _file_states(spec)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 
 

@@ -10,7 +10,7 @@ import random
 import shutil
 import statistics
 import threading
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -18,7 +18,7 @@ from typing import Any
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.cut_answers import cut_counts
-from halo_forge.errors import JudgedDifferently, StoreError, UserError, quote, quote_path
+from halo_forge.errors import JudgedDifferently, StoreError, UserError, WriteFailed, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
@@ -27,12 +27,12 @@ from halo_forge.results.revisions import revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
-from halo_forge.runs.execute import PARTIAL_RUN_NOTE
-from halo_forge.runs.identity import Hashes, prompt_hash, stored_hashes
-from halo_forge.runs.inputs import id_file
+from halo_forge.runs.identity import stored_hashes
+from halo_forge.runs.inputs import ChosenProblems, id_file
+from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.outputs import safe_name, write_file
-from halo_forge.runs.publish import OLD_VERDICTS_NOTE
-from halo_forge.runs.resume import start_over
+from halo_forge.runs.resume import start_over, stored_source
+from halo_forge.runs.reuse import is_asked_alike, is_judged_alike
 from halo_forge.runs.spec import RunSpec, StageSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
@@ -41,8 +41,8 @@ from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
 from halo_forge.store.resume import requeue_judged
-from halo_forge.types import Caveat, Problem
-from halo_forge.types.events import Event, Listener, Note, Progress
+from halo_forge.types import Caveat, JSONObject, Problem
+from halo_forge.types.events import Event, Listener, Note, NoteKind, Progress, ignore
 from halo_forge.version import JUDGE_REVISION
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
@@ -101,9 +101,10 @@ class SampledModel:
                 for file in own.all():  # a copy that is partial or does not fit would block the next attempt
                     file.unlink(missing_ok=True)
                 shutil.rmtree(own.tries, ignore_errors=True)
-                if not isinstance(error, StoreError) or str(error).startswith("cannot write"):  # such as a full disk
+                if not isinstance(error, StoreError) or isinstance(error, WriteFailed):
                     raise
-                self.listener(Note(f"note: {original} has other weights or settings, or is damaged, and is not used"))
+                why = "is of another server, has other weights or settings, or is damaged"
+                self.listener(Note(f"note: {original} {why}, and is not used"))
             else:
                 self._is_copy = True
                 self.listener(Note(f"note: the samples of {original} are used"))
@@ -112,8 +113,8 @@ class SampledModel:
 
     def _has_outdated_verdicts(self, copy: RunFiles) -> bool:
         """Later stages count too, because a resumed decision no longer knows that its run is a copy."""
-        stored = stored_hashes(read_identity(copy) or {})["hashes"]
-        if any(stored.get(problem.id, problem.hash) != problem.hash for problem in self.problems):
+        stored = stored_hashes(read_identity(copy) or {})
+        if not all(is_judged_alike(problem, stored) for problem in self.problems):
             return True
         lines = (line for run in (copy, *copy.of_all_tries()) for line in intact_lines(run.samples, decode_line))
         return any(line.get("judge_revision") != JUDGE_REVISION for line in lines)
@@ -129,7 +130,7 @@ class SampledModel:
 
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
-        is_outdated_soon = isinstance(event, Note) and event.text.startswith((PARTIAL_RUN_NOTE, OLD_VERDICTS_NOTE))
+        is_outdated_soon = isinstance(event, Note) and event.kind in (NoteKind.PARTIAL_RUN, NoteKind.OLD_VERDICTS)
         if not is_outdated_soon:  # such a note is only about one stage
             self.listener(event)
 
@@ -149,32 +150,29 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
             identity = read_identity(run) or {}
-            # Resuming checks everything else, but only the prompts of the first look.
-            older = earlier_problems(run, identity, problems, spec)
-            stored = older.hashes if older and older.hashes else stored_hashes(identity)
-            had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
-            has_same_prompts = all(_is_asked_alike(problem, stored, had_tests) for problem in problems.problems)
             set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
-            if safe_name(set_name) == safe_name(problems.name) and run.samples.is_file() and has_same_prompts:
+            is_of_set = safe_name(set_name) == safe_name(problems.name)
+            if is_of_set and run.samples.is_file() and _has_same_prompts(run, identity, spec, problems):
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
-def _is_asked_alike(problem: Problem, stored: Hashes, had_tests: Container[object]) -> bool:
-    """Whether a run's samples of `problem`, if it has any, answer the task that a model would get now."""
-    # A prompt's hash lacks the files that an agent sees, and the names from the tests that are added to the prompt.
-    involves_tests = problem.tests is not None or problem.id in had_tests
-    if problem.is_tree or (involves_tests and not problem.prompt_starts_program):
-        return stored["hashes"].get(problem.id) in (None, problem.hash)
-    return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
+def _has_same_prompts(run: RunFiles, identity: JSONObject, spec: RunSpec, problems: ProblemSet) -> bool:
+    """Resuming a copy checks everything else, but only the prompts of the first look."""
+    older = earlier_problems(run, identity, problems, spec)
+    stored = older.hashes if older and older.hashes else stored_hashes(identity)
+    had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
+
+    request = ModelRequest.of(spec, ChosenProblems(problems, problems, shard=None, shard_settings={}), ignore)
+    asked = request.prompt_digests(problems, identity)
+    return all(is_asked_alike(problem, asked[problem.id], stored, had_tests) for problem in problems.problems)
 
 
 def _name_in_run(result: Path, name: str) -> str:
     """A run's own name for its model, if `name` was made from that name or from its server's URL; else `name`."""
     with suppress(OSError, ValueError, LookupError, TypeError):
         files = RunFiles.of(result)
-        described = read_document(result if result.exists() else files.pending)
-        url, _, served = str(described["run"]["model"]["source"]).partition("#")
+        url, _, served = (stored_source(files) or "").partition("#")
         own = str(read_document(files.run)["model"]["name"])  # a server's ignores --model-name
         if name in map(safe_name, (own, served or own, url, url.removesuffix("/v1"))):
             return own

@@ -384,7 +384,7 @@ def _max_samples(
     spec = next((side.spec for side in sides if isinstance(side, SampledModel) and not callable(side.spec.model)), None)
     if spec is not None and (solver := agent_solver(spec, ignore)) is not None:
         sampling = solver.sampling(sampling)  # --agent-config may set the temperature
-    is_greedy = all(sampling.of(problem).temperature == 0 for problem in problems)
+    is_greedy = all(sampling.of(problem).is_greedy for problem in problems)
     return 1 if is_greedy else limit  # all greedy samples would be the same
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import json
 import math
 import threading
 from collections.abc import Mapping, Sequence
@@ -16,30 +17,35 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, pluralise, stop_if_cancelled
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
-from halo_forge.results.companion_files import files_of_result, lacks_tries
+from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.find import load_results, unfinished_run
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_in_child
 from halo_forge.runs.experiments.suite_file import Suite, within
 from halo_forge.runs.fields import parse_metrics
+from halo_forge.runs.judging import Judging
+from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, sample_results_output, write_file
 from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import track_result, write_comparison_page
 from halo_forge.runs.resume import start_over, stored_prompt_revision
+from halo_forge.runs.reuse import run_differences
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_locked
+from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, head_matches, set_aside
 from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
 from halo_forge.types.plan import DryRun
-from halo_forge.version import PROMPT_REVISION
+from halo_forge.version import PROMPT_REVISION, __version__
 
 _Cell = tuple[str, str]  # a model and a benchmark
 
@@ -230,20 +236,44 @@ def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
 
 
-def _kept_result(folder: Path, spec: RunSpec, inputs_hash: str) -> Result | None:
+def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_hash: str) -> Result | None:
     """The stored result of a cell that is skipped, because it is complete with these inputs; otherwise ``None``."""
+    spec = request.spec
     if spec.fresh or spec.rejudge or spec.retry_refused:
         return None
     if spec.results_jsonl and not sample_results_output(spec, Path(str(spec.output))).path.exists():
         return None
     if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
         return None
-    with contextlib.suppress(OSError, ResultFileError):
-        if _line_of(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes():
-            result = load_results([str(spec.output)]).results[0]
-            files = files_of_result(result)  # without its samples, a run could not be resumed
-            return None if files.samples.exists() and lacks_tries(result, files) else result
+    with contextlib.suppress(OSError, ResultFileError, IndexError):
+        is_recorded = _line_of(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
+        result = load_results([str(spec.output)]).results[0]
+        if is_recorded or _fits_from_earlier_release(result, request, judging):
+            # Without its samples, a run could not be resumed.
+            return result if not request.files.samples.exists() or has_its_verdicts(result) else None
     return None
+
+
+def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: Judging) -> bool:
+    """Whether another release has finished this cell with a server, which may be gone. Its digest can't be repeated."""
+    is_of_this_release = result.setting("halo_forge") == __version__ and result.verdict_digests is not None
+    if is_of_this_release or (address := request.source.address) is None:  # a local model's run is simply resumed
+        return False
+    if result.total_missing or result.total_unscored:
+        return False
+
+    spec, counts = request.spec, result.problems or {}
+    url, _, model = str(result.setting("model", "source")).partition("#")
+    settings = without_home(json.loads(encode_document(request.assumed_settings(result.run, judging))))
+    problems = {problem.hash: problem.group for problem in judging.problems.problems}
+    return (
+        url.startswith(address.base)
+        and address.model in (None, model)
+        and {count.hash: count.group for count in counts.values()} == problems
+        and all(result.setting(key) == settings.get(key) for key in ("samples", "tries", "feedback"))
+        and spec.prices == (result.cost and result.cost.prices)
+        and not run_differences(result.run, settings)
+    )
 
 
 def _record_as_complete(suite: Suite, spec: RunSpec, inputs_hash: str) -> None:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.extract.turn import without_special_tokens
-from halo_forge.errors import ResultFileError, StoreError, quote_path, stop_if_cancelled
+from halo_forge.errors import StoreError, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.companion_files import files_of_result
@@ -104,7 +104,7 @@ class SampleIndex:
         is_cycle = is_of_a_cycle(result)
         scope = Scope(problems, result.setting("samples"))
         counts = result.problems or {}
-        verdicts, passes = Counter[str](), Counter[str]()  # of first tries, by problem id
+        verdicts = Counter[str]()  # of first tries, by problem id
         is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts
         newer = set[SampleKey]()
         for attempt, judged in read_tries(files, result.feedback, result.max_tries, read_samples_file(files.samples)):
@@ -122,7 +122,6 @@ class SampleIndex:
                 continue
             if attempt == 1 and is_counted:
                 verdicts[name] += judged.verdict.score is not None
-                passes[name] += judged.verdict.passed
             if (problem := problems[name]).hash not in allowed_hashes:
                 self._dropped["of a problem whose pass can be forged"] += 1
                 continue
@@ -136,10 +135,6 @@ class SampleIndex:
             data = pickle.dumps(replace(judged, sample=sample))
             has_failed = not judged.verdict.passed
             yield problem.hash, number, str(sample.index), attempt, rank, reason is None, has_failed, data
-
-        # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced or partly copied file.
-        if any((verdicts[name], passes[name]) != (counts[name].n, counts[name].c) for name in problems):
-            raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
 
     def _describe(self, answer: SelectedSample) -> None:
         """Update the attributes with a selected sample."""

@@ -26,7 +26,7 @@ from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
 from halo_forge.problems.selection import Selection
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import files_of_result, lacks_tries, with_stored_ids
+from halo_forge.results.companion_files import files_of_result, verdict_mismatch, with_stored_ids
 from halo_forge.results.find import entries_under
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs.identity import stored_hashes
@@ -80,9 +80,8 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     for result in results:
         _check_exportable(result)
         ids = [name for name in result.problems or () if name in chosen]
-        if ids and lacks_tries(result, files := files_of_result(result)):
-            listener(Note(f"warning: tries that are missing from {quote_path(str(files.tries))} are not exported"))
         if ids:
+            _check_verdicts(result, listener)
             read = partial(load_once, selection=Selection(needed=frozenset(ids if spec.prompts is None else chosen)))
             sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener), selected))
     if not sources:
@@ -92,6 +91,16 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         count = pluralise(len(unknown), "id")
         listener(Note(f"note: no result has a judged sample for {count} of --only, such as {quote(unknown[0])}"))
     return sources
+
+
+def _check_verdicts(result: Result, listener: Listener) -> None:
+    """Refuse a replaced or partly copied file of samples. The first tries are of use without the later ones."""
+    if (mismatch := verdict_mismatch(result)) is None:
+        return
+    if mismatch.try_number == 1 or mismatch.found >= mismatch.counted:
+        raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
+    folder = quote_path(str(files_of_result(result).tries))
+    listener(Note(f"warning: tries that are missing from {folder} are not exported"))
 
 
 def is_of_a_cycle(result: Result) -> bool:

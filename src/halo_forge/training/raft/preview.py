@@ -55,6 +55,7 @@ from halo_forge.training.trial import check_enough_steps, most_examples, try_tra
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+from halo_forge.types.problem import is_greedy
 from halo_forge.verifiers import feedback
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
@@ -179,8 +180,10 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
         return ()
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
-    is_greedy = why_not_greedy(plan, paths) is None or all(problem.sampling.temperature == 0 for problem in test)
-    samples = (1 if is_greedy or plan.settings.top_k == 1 else plan.tested.samples) * (len(test) // concepts)
+    are_greedy = all(is_greedy(problem.sampling.temperature, plan.settings.top_k) for problem in test)
+    samples = (1 if are_greedy or why_not_greedy(plan, paths) is None else plan.tested.samples) * (
+        len(test) // concepts
+    )
     return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
 
