@@ -22,6 +22,9 @@ _REPEATS, _LOOP_CHARS = 5, 1_000
 # A right program may have a long table, or many tests that differ only in their numbers.
 _COUNTING_REPEATS, _COUNTING_LOOP_CHARS = 10, 3_000
 _THINKING_PATIENCE = 3  # thinking repeats drafts and traces loops by hand, and often finds its way out
+# A completion has no examples or tests, so less is enough. It is measured in tokens, because each digit takes one.
+_COMPLETION_REPEATS, _COMPLETION_LOOP_TOKENS = 6, 400
+_TOKEN = re.compile(r"[^\W\d_]+|\S|\n")  # an estimate
 
 
 def is_certain_loop(text: str, *, is_thinking: bool = False) -> bool:
@@ -31,6 +34,18 @@ def is_certain_loop(text: str, *, is_thinking: bool = False) -> bool:
         return True
     counting = _period(_NUMBER.sub("0", text), patience * _COUNTING_REPEATS, patience * _COUNTING_LOOP_CHARS)
     return any(map(str.isalpha, counting))  # numbers alone are a table, such as one of primes
+
+
+def _is_looping_completion(text: str) -> bool:
+    text = text[-_COUNTING_LOOP_CHARS:]
+    starts = [token.start() for token in _TOKEN.finditer(text)]
+    if len(starts) < _COMPLETION_LOOP_TOKENS:
+        return False
+
+    end = text[starts[-_COMPLETION_LOOP_TOKENS] :]
+    without_numbers = _NUMBER.sub("0", end)
+    counting = _period(without_numbers, _COMPLETION_REPEATS, len(without_numbers))
+    return end.isdigit() or "#" in counting or any(map(str.isalpha, counting))
 
 
 def _period(text: str, repeats: int, chars: int) -> str:
@@ -79,11 +94,13 @@ class AnswerWatch:
         self._unchecked.append(piece)
         self._unchecked_chars += len(piece)
 
-    def loops(self, *, may_be_thinking: bool = False) -> bool:
+    def loops(self, *, may_be_thinking: bool = False, is_completion: bool = False) -> bool:
         """Whether the answer is in a certain loop. It is cheap enough to ask after each token."""
         is_thinking = may_be_thinking or self.is_thinking
         if self._unchecked_chars < max(_CHECK_EVERY_CHARS, len(self._window) // 32):  # a check reads the whole window
             return False
         self._window = (self._window + "".join(self._unchecked))[-_WINDOW_CHARS:]
         self._unchecked, self._unchecked_chars = [], 0
+        if is_completion and not is_thinking and _is_looping_completion(self._window):
+            return True
         return is_certain_loop(self._window, is_thinking=is_thinking)

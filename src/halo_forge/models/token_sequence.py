@@ -69,7 +69,7 @@ class TokenSequence:
                 return self.reply(FinishReason.STOP, text)
             if (text := tokenizer.cut_after_code(self.request.prompt, prompt, answer)) is not None:
                 return self.reply(FinishReason.CODE if tokenizer.style is PromptStyle.CHAT else FinishReason.STOP, text)
-        if self.settings.ends_loops and self.watch.loops():
+        if self.settings.ends_loops and self.watch.loops(is_completion=tokenizer.style is not PromptStyle.CHAT):
             return self.reply(FinishReason.LOOP)
         if len(answer) >= self._limit:
             return self.reply(FinishReason.LENGTH)

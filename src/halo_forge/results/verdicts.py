@@ -61,7 +61,7 @@ def first_mismatch(result: Result, files: RunFiles, stored: Iterable[NumberedVer
             continue
         if not (is_resumed and judged[place] == counted[place][0]):
             judged[place] += 1
-            passed[place] += outcome is Outcome.PASS
+            passed[place] += outcome is Outcome.ACCEPTED
             digests[number].add(key, outcome)
 
     recorded = dict(enumerate(result.verdict_digests or (), 1))

@@ -9,11 +9,11 @@ from halo_forge.types.thinking import MARKS, Marks
 from support.writer import prose
 
 
-def is_ended(text: str) -> bool:
+def is_ended(text: str, *, is_completion: bool = False) -> bool:
     watch = AnswerWatch()
     for start in range(0, len(text), 3):
         watch.add(text[start : start + 3])
-        if watch.loops():
+        if watch.loops(is_completion=is_completion):
             return True
     return False
 
@@ -42,6 +42,18 @@ def test_a_loop_is_ended(name: str) -> None:
 @pytest.mark.parametrize("name", NO_LOOPS)
 def test_a_long_or_regular_text_is_not_ended(name: str) -> None:
     assert not is_ended(NO_LOOPS[name])
+
+
+@pytest.mark.parametrize("line", ["    if a % {} == 0:\n        return False\n", "    # {}. 153, 67\n", "00000000000"])
+def test_a_completion_that_counts_is_ended_sooner_than_a_chat_answer(line: str) -> None:
+    text = "".join(map(line.format, range(50)))
+    assert is_ended(text, is_completion=True)
+    assert not is_ended(text)
+
+
+@pytest.mark.parametrize("name", ["a table of numbers", "a grid", "long prose"])
+def test_a_completion_may_have_a_table(name: str) -> None:
+    assert not is_ended(NO_LOOPS[name], is_completion=True)
 
 
 @pytest.mark.parametrize("marks", MARKS, ids=lambda marks: marks.start)

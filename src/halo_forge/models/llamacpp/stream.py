@@ -124,7 +124,8 @@ class Stream:
         self._watch.add(thought or pieces[-1])
         if not (thought or self._watch.is_thinking) and (end := self._end_of_code(pieces)) is not None:
             return end
-        if self.settings.ends_loops and self._watch.loops(may_be_thinking=bool(thought)):
+        is_completion = self.style is not PromptStyle.CHAT
+        if self.settings.ends_loops and self._watch.loops(may_be_thinking=bool(thought), is_completion=is_completion):
             return "".join(pieces), FinishReason.LOOP
         tokens = self.request.prompt.written_tokens + self._timings.get("predicted_n", 0)
         if self._limit <= tokens < self.settings.max_total_tokens:  # llama.cpp has the limit of an answer that thinks

@@ -100,7 +100,7 @@ class StreamWatch:
         may_be_thinking = (
             not text or watch.is_thinking or (self._is_chat and stop.may_open_thinking and not has_thought)
         )
-        if settings.ends_loops and watch.loops(may_be_thinking=may_be_thinking):
+        if settings.ends_loops and watch.loops(may_be_thinking=may_be_thinking, is_completion=not self._is_chat):
             return FinishReason.LOOP
         if may_be_thinking or stop.hides_thinking or not self._is_chat:
             return None
