@@ -80,7 +80,14 @@ def test_verdicts_that_are_all_alike_leave_doubt_and_end_the_sampling(passed: in
     found = examine(counts, counts, Look(40, 2, 0.005), Look(40, 20, 0.025), question)
     assert found.low < -0.1 < 0.1 < found.high
     assert question.finding(found.low, found.high) is Conclusion.UNDECIDED
-    assert found.is_hopeless
+
+    many = [(16, 8 * passed)] * 40
+    assert examine(many, many, Look(40, 16, 0.005), Look(40, 20, 0.025), question).is_hopeless
+
+
+def test_two_failures_a_problem_do_not_rule_out_rare_passes() -> None:
+    counts = [(2, 0)] * 30
+    assert not examine(counts, counts, Look(30, 2, 0.005), Look(30, 20, 0.025), Question()).is_hopeless
 
 
 @pytest.mark.parametrize(("problems", "true_difference"), [(32, 0.11), (50, 0.07), (164, 0.021)])

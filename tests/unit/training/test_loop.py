@@ -32,10 +32,11 @@ from halo_forge.training.conversations import Encoded
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
 from halo_forge.training.examples import Example, write_examples
+from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
-from halo_forge.training.plan import ONE_TRY, Plan, RunPaths, Sampling
+from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.raft import loop
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
@@ -431,6 +432,29 @@ def test_a_refusal_calls_continue_by_its_option(tmp_path: Path) -> None:
     RunPaths(tmp_path).plan.write_text(json.dumps(PLAN.identity()))
     with pytest.raises(StoreError, match=r"\(continue: false there, true now\)"):
         claim(RunPaths(tmp_path), replace(PLAN, go_on=True))
+
+
+@pytest.mark.parametrize("file", ["model.safetensors", "config.json"])
+def test_the_base_model_may_move_but_not_change(tmp_path: Path, file: str) -> None:
+    base, place = tmp_path / "base", RunPaths(tmp_path)
+    base.mkdir()
+    (base / "model.safetensors").write_text("weights")
+    (base / "config.json").write_text("{}")
+    claim(place, replace(PLAN, base=base))
+    check_resumable(place, replace(PLAN, base=shutil.copytree(base, tmp_path / "moved")), knows_base=True)
+
+    (base / file).write_text('{"other": 1}')
+    with pytest.raises(StoreError, match="base_content"):
+        check_resumable(place, replace(PLAN, base=base), knows_base=True)
+
+
+def test_an_export_keeps_the_file_of_another_training(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Exporter, "write", lambda self, model, file: file.write_text("ours"))
+    paths = CyclePaths(tmp_path)
+    paths.gguf.write_text("another")
+    for _ in range(2):
+        Exporter("f16", None, None).export(paths, lambda event: None)
+    assert [file.read_text() for file in sorted(tmp_path.glob("*gguf*"))] == ["ours", "another"]
 
 
 def test_how_to_train_may_change_as_long_as_nothing_is_trained(tmp_path: Path) -> None:

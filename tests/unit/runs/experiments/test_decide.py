@@ -65,6 +65,7 @@ from support.running import (
     write_problems,
 )
 from support.serving import serving
+from support.writer import Writer
 
 IDS = "abcdefgh"
 BAD, GOOD, SAME = "scripted:bad.jsonl", "scripted:good.jsonl", "scripted:same.jsonl"
@@ -679,6 +680,16 @@ def test_a_larger_run_with_other_settings_does_not_hide_one_that_fits() -> None:
     run(model=BAD, samples=2, output="results/decide-bad-vs-good-p/bad.json", seed=9)
     _, events = decided(BAD, SAME, max_samples=1)
     assert "note: the samples of results/bad-p.json are used" in events.notes
+
+
+def test_the_samples_of_another_server_are_not_taken_for_a_model_of_the_same_name() -> None:
+    with serving(Writer(said="No."), models=("a",)) as bad, serving(Writer(), models=("a", "b")) as good:
+        run(model=f"{bad.url}#a", samples=1, output=None)
+        assert decided(f"{good.url}#a", f"{good.url}#b", max_samples=1)[0].baseline.solved == len(IDS)
+
+
+def test_top_k_1_is_greedy_and_needs_one_sample() -> None:
+    assert {run.samples for run in planned(BAD, GOOD, top_k=1).runs} == {len(IDS)}
 
 
 def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:

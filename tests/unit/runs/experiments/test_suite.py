@@ -255,6 +255,16 @@ def test_a_cell_with_a_detected_template_is_complete_after_its_first_run(monkeyp
     assert ": complete" in cells(measured(gaps)[1])[0]
 
 
+def test_a_finished_suite_of_an_earlier_release_needs_no_server() -> None:
+    with serving() as server:
+        model = {"name": "m", "model": server.url}
+        measured(suite(model, samples=1))
+    stored = read_json("out/p/m.json")
+    write_lines("out/p/m.json", [stored | {"run": stored["run"] | {"halo_forge": "1.1.0"}}])
+    assert ": complete" in cells(measured(suite(model, samples=1))[1])[0]
+    assert "no run of the suite has a result" in refusal(measured, suite(model, samples=2), kind=HaloForgeError)
+
+
 def test_a_complete_cell_gets_the_new_categories_of_its_problems() -> None:
     measured(suite(BAD, samples=1))
     write_problems("ab", category="new")
