@@ -56,6 +56,7 @@ _COMMANDS = {
         "show": Command("tools.ShowOptions", "data_list:show", needs_linux=False),
         "prepare": Command("tools.PrepareOptions", "data_prepare:prepare_set"),
         "check": Command("tools.CheckOptions", "data_check:check_set"),
+        "strengthen": Command("tools.StrengthenOptions", "data_strengthen:strengthen"),
         "from-repo": Command("from_repo.FromRepoOptions", "data_from_repo:from_repo"),
         "export": Command("export.DataExportOptions", "data_export:run_export"),
     },

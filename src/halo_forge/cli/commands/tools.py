@@ -58,6 +58,34 @@ class CheckOptions(ProblemOptions, JudgingOptions):
     fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
 
 
+class StrengthenOptions(ProblemOptions, JudgingOptions):
+    """Add tests to a set's Python and C++ functions, without a model.
+
+    It varies the inputs of the given tests, takes the expected values from each reference solution, and writes a new
+    problem file with the same prompts. Other problems are copied. The same command resumes.
+
+    Exit status: 0 done, 2 a mistake in the command or its files, 3 something could not be judged, 130 stopped.
+    """
+
+    LEFT_OUT: ClassVar = {
+        "prompts": "the set is the command's argument",
+        "shard": "one file is written",
+        "cluster": "C++ references need a second judge, with sanitizers",
+        "verifier": "each problem keeps its language and its tests",
+    }
+
+    problem_set: SetArgument
+    output: Annotated[str | None, options.output_option("FILE", "The new problem file.", "SET-strong.jsonl")] = None
+    result: Annotated[
+        list[str] | None,
+        options.path_option(
+            "--result", metavar="FILE", help="Check the references against this run's passing answers; repeatable."
+        ),
+    ] = None
+    tests: Annotated[int, typer.Option("--tests", min=1, max=100, metavar="N", help="New tests for each problem.")] = 20
+    seed: Annotated[int, typer.Option("--seed", metavar="N", help="The seed of the new inputs.")] = 0
+
+
 class PrepareOptions(ProblemOptions, JudgingOptions):
     """Fetch the packages that a set's projects need, and build what their answers share.
 

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
-from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions
-from halo_forge.cli.terminal import err, note, out, stoppable
+from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions, StrengthenOptions
+from halo_forge.cli.terminal import err, note, out, program, stoppable, suggest
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
+from halo_forge.data.strengthen.problem import CALLS
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.registry import is_built_in
@@ -26,6 +28,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
 
 _MAX_EXAMPLE_CHARS = 120
+_WEAK_TESTS = {AuditFinding.EMPTY_PASSES, AuditFinding.CONSTANT_PASSES, AuditFinding.MUTANTS_PASS}
 _FINDING_TITLES = {
     AuditFinding.NOT_JUDGED: "could not be judged",
     AuditFinding.NO_TESTS: "no tests",
@@ -64,6 +67,11 @@ def check_set(options: CheckOptions) -> int:
         note(warning)
     if files is not None:
         out().print(f"ids      {files.ids} (for --only)\ndetails  {files.lines}", soft_wrap=True)
+    weak = {audit.id for audit in audits if audit.findings.keys() & _WEAK_TESTS}
+    if any(p.id in weak and p.tests and p.solution and p.language in CALLS for p in problems.problems):
+        suggest(
+            err(), "add tests from the references", f"{program()} data strengthen {shlex.quote(options.problem_set)}"
+        )
     findings = {finding for audit in audits for finding in audit.findings}
     if AuditFinding.NOT_JUDGED in findings:
         err().print("some could not be judged; the lines above, or halo-forge doctor, may say why")
@@ -72,7 +80,7 @@ def check_set(options: CheckOptions) -> int:
     return 1 if reference_fails or any(audit.submissions_differ for audit in audits) else 0
 
 
-def load_chosen(options: CheckOptions | PrepareOptions) -> ProblemSet:
+def load_chosen(options: CheckOptions | PrepareOptions | StrengthenOptions) -> ProblemSet:
     """The problems of the command's set that its options select."""
     filters = given_options(options, ("limit", "since", "until", "shuffle"))
     return load_problems(options.problem_set, only=read_ids(options.only), **filters)

@@ -14,6 +14,7 @@ from pathlib import Path
 from halo_forge._util.threads import periodically
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.errors import stop_if_cancelled
+from halo_forge.runs.digests import verdict_digest
 from halo_forge.runs.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
@@ -145,7 +146,7 @@ def _cache_key(problem: Problem, settings: str, auditor: Auditor) -> str:
     submissions = [(item.name, item.language, item.source, item.expected) for item in problem.submissions]
     other_languages = sorted({item.language or problem.language for item in problem.submissions} - {problem.language})
     tools = map(auditor.submissions.tools, other_languages)  # `settings` has only those of the problems' languages
-    inputs = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions, *tools])
+    inputs = json.dumps([settings, verdict_digest(problem), submissions, *tools])
     return hashlib.sha256(inputs.encode()).hexdigest()[:16]
 
 
