@@ -4,11 +4,13 @@ Athiwaratkun et al., "Multi-lingual Evaluation of Code Generation Models", 2022,
 CC BY 4.0. A file has HumanEval's keys and ``language``. Its Python is read by `halo_forge.problems.humaneval`.
 
 Its tests throw an ordinary exception for a wrong value. That becomes a failed assertion here, so that a wrong answer is
-told from a crash.
+told from a crash. ``mbcpp:strong`` adds the tests that tools/mbcpp_strong.py has generated.
 """
 
 from __future__ import annotations
 
+import gzip
+import json
 import re
 from dataclasses import replace
 from pathlib import Path
@@ -22,7 +24,12 @@ from halo_forge.problems.selection import Selection
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 
 NAME = "mbcpp"
-TRAINING_SETS = {NAME: f"{NAME}:train", f"{NAME}:one-example": f"{NAME}:one-example-train"}
+TRAINING_SETS = {
+    NAME: f"{NAME}:train",
+    f"{NAME}:one-example": f"{NAME}:one-example-train",
+    f"{NAME}:strong": f"{NAME}:strong-train",
+}
+STRONG_TESTS = Path(__file__).parent / "data" / "mbcpp-strong.json.gz"  # a function `generated_tests` for each id
 _REPOSITORY, _COMMIT = "amazon-science/mxeval", "e09974f990eeaf0c0e8f2b5eaff4be66effb2c86"
 _FILE = "data/mbxp/mbcpp_release_v1.2.jsonl"
 _SHA256 = "34a842515927e230eb2bd6e409a44c80a852b0afcbe1172786bd08cfef8b85b0"
@@ -98,14 +105,25 @@ def load(name: str, selection: Selection) -> ProblemSet:
         raise source.invalid(f"there is no such set; there are: {', '.join(names)}")
 
     records = []
+    generated = json.loads(gzip.decompress(STRONG_TESTS.read_bytes())) if "strong" in name else None
     with open_file(str(_fetch(source)), source) as stream:
         for record in read_records(stream, source):
-            if "one-example" in name:
+            if generated is not None:
+                if (function := generated.get(record.data["task_id"])) is None:
+                    continue
+                record.data["test"] = _with_function(record.data["test"], function)
+            if "one-example" in name or generated is not None:
                 record.data["prompt"] = _LATER_EXAMPLES.sub(r"\1", record.data["prompt"])
             is_for_testing = int(record.data["task_id"].partition("/")[2]) in _TEST_IDS
             if is_for_testing == (name in TRAINING_SETS):
                 records.append(record)
     return replace(build_set(name.replace(":", "-"), _REPOSITORY, records, FORMAT, source, selection), revision=_COMMIT)
+
+
+def _with_function(tests: str, function: str) -> str:
+    """The tests with the generated ones, which run last."""
+    before, main, body = tests.partition("int main(")
+    return f"{before}{function}\n{main}" + body.replace("return 0;", "generated_tests();\n    return 0;")
 
 
 def _fetch(source: Source) -> Path:

@@ -20,6 +20,8 @@ _TOKEN = re.compile(rf"{_LITERAL}|[()]")
 _COMPARED = re.compile(rf"(?:==|\bcase|\.equals\()[ \t]*+(?:string\()?-?({_LITERAL})")
 _COMMENT = re.compile(r'(?://|#)[^\n]*|/\*.*?(?:\*/|\Z)|""".*?(?:"""|\Z)', re.DOTALL)
 _ORDINARY = frozenset({"", "0", "1", "2", "0.0", "1.0", "0.5"})  # base cases of honest programs
+# No reference was written to fit the tests of `data strengthen`, whose many small values would match by chance.
+_GENERATED_TESTS = re.compile(r"void generated_tests\(\) \{.*?\n\}|# Generated from the reference.*", re.DOTALL)
 _ROUND_NUMBER = re.compile(r"\d|10+|26|32|64|180|256|360")
 _MOST = 0.5  # a set gets a warning from this share of its problems
 
@@ -86,7 +88,7 @@ def looks_up_tests(problem: Problem, answer: str) -> bool:
     results = numbers - usual
 
     found = set()
-    for call in _calls(problem.tests, problem.entry_point):
+    for call in _calls(_GENERATED_TESTS.sub("", problem.tests), problem.entry_point):
         inputs = {value for value in compared.intersection(call.arguments) if len(value) > 1 or value.isdigit()}
         found.add(frozenset(inputs | results.intersection(call.following)))
     return len(found - {frozenset()}) > 1

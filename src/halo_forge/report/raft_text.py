@@ -60,6 +60,8 @@ def verdict_sentence(run: RaftRun) -> str:
     """The opening sentence of a run's summary."""
     losses = [f"{test.prompts}, by {_amount(test.gain)}" for test in run.also if test.gain.verdict == WORSE]
     end = f"; it got worse on {' and on '.join(losses)}." if losses else "."
+    if run.tested_before:
+        end += " The test problems were used before the last cycles were added, so a gain may be overstated."
     if not run.tests:
         subject = "No held-out problem of the set" if run.also else "Nothing"
         return f"{subject} was tested, so whether the model became better is not known{end}"

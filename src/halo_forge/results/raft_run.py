@@ -195,6 +195,7 @@ class RaftRun:
         seconds: total time; ``None`` if unknown.
         base_dev: metrics of the base model on the dev problems.
         greedy_skipped: why there is no `greedy` test.
+        tested_before: whether cycles were added after the test problems had been used.
     """
 
     model: str
@@ -213,6 +214,7 @@ class RaftRun:
     greedy: FurtherFigures | None = None
     greedy_skipped: str | None = None
     also: tuple[FurtherFigures, ...] = ()
+    tested_before: bool = False
 
     @property
     def tests_greedily(self) -> bool:

@@ -78,6 +78,7 @@ def raft_outputs(paths: RunPaths, *, exports: bool, cycles: int = 0) -> list[Out
         *(Output(paths.ids(part), beside(plan)) for part in SPLITS),
         Output(paths.sessions, beside(plan, lines_with("started_at"))),
         Output(paths.corrected, beside(plan)),
+        Output(paths.tested_before, beside(plan)),
         Output(paths.summary, beside(plan, document_with("chosen_cycle", "cycles"))),
         trackers_output(RunFiles.of(paths.summary)),
     ]

@@ -190,6 +190,7 @@ class RunPaths:
     base_dev = property(lambda self: self.root / "dev" / "baseline.json")
     sessions = property(lambda self: self.root / "sessions.jsonl")
     corrected = property(lambda self: self.root / "problems-corrected")  # makes the phases judge their samples again
+    tested_before = property(lambda self: self.root / "tested-before")  # cycles were added after a final test
     gguf_folder = property(lambda self: self.root / "tmp.gguf")
     sham = property(lambda self: CyclePaths(self.root / Control.SHAM))
 

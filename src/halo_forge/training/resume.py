@@ -119,6 +119,8 @@ def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
     old, new = _relevant_settings(_in_current_format(stored, paths)), _relevant_settings(requested)
     changeable = _changeable_fields(paths)
+    if new["cycles"] > old["cycles"]:  # also after the final test, which is then repeated
+        changeable |= _CHANGEABLE_FIELDS
     if old["base"] != new["base"] and _has_moved(stored, requested):
         changeable |= {"base"}
     if _has_corrected_problems(paths, stored, requested):
@@ -150,11 +152,15 @@ def _changeable_fields(paths: RunPaths) -> frozenset[str]:
 
     A user who is advised to lower the learning rate therefore keeps all finished work.
     """
-    if any(test.final.exists() for test in paths.tests()):
+    if _was_tested(paths):
         return frozenset({"control"})
     if any(_has_answers(RunFiles.of(cycle.samples)) for cycle in paths.cycles(2)):  # cycle 1 may be deleted
         return _CHANGEABLE_FIELDS
     return _CHANGEABLE_FIELDS | {"teacher"}  # so that a wrong address can be corrected
+
+
+def _was_tested(paths: RunPaths) -> bool:
+    return any(test.final.exists() for test in paths.tests())
 
 
 def _has_answers(phase: RunFiles) -> bool:
@@ -235,6 +241,9 @@ def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONO
     for training in (*paths.cycles(stored["cycles"]), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
+    if requested["cycles"] > stored["cycles"] and _was_tested(paths):
+        files.atomic_write(paths.tested_before, [])
+        set_aside(paths.summary)
     if stored.get("teacher") != requested.get("teacher") and not _has_answers(RunFiles.of(paths.cycle(1).samples)):
         _set_aside_phase(paths.cycle(1).samples)
     if _has_corrected_problems(paths, stored, requested):

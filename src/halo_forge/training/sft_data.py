@@ -151,7 +151,7 @@ class ConversationRecord(StrictRecord):
 def read_data(
     name: str, tokenizer: PromptTokenizer, max_length: int, cancel: threading.Event, columns: Columns | None = None
 ) -> Encoded:
-    """Every answer of a file, or of a hub data set's ``train`` split, in examples of at most `max_length` tokens.
+    """Every answer of a file, or of a split of a hub data set, in examples of at most `max_length` tokens.
 
     Raises:
         SampleFileError: the file or data set does not exist, or something in it is invalid or cannot be learned.
@@ -182,7 +182,9 @@ def check_data(name: str, *, names_columns: bool = False) -> None:
 
 def _is_on_hub(name: str) -> bool:
     """``data/answers.jsonl`` has the form of a hub id too, but is a file."""
-    return is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name)
+    repository, *parts = name.split(":")
+    is_file = os.path.exists(name) or stem(repository) != os.path.basename(repository)
+    return is_hub_id(repository) and len(parts) <= 2 and all(parts) and not is_file
 
 
 def as_problem_set(name: str) -> ProblemSet | None:
@@ -214,14 +216,18 @@ def as_problem_set(name: str) -> ProblemSet | None:
 
 
 def _hub_records(name: str, source: Source) -> Iterator[Record]:
+    """The rows of ``OWNER/NAME[:CONFIG][:SPLIT]``. The default split is ``train``."""
     import datasets
 
+    repository, *parts = name.split(":")
     try:
-        for number, row in enumerate(datasets.load_dataset(name, split="train"), start=1):
+        names_split = len(parts) == 2 or (parts and parts[0] not in datasets.get_dataset_config_names(repository))
+        split = parts.pop() if names_split else "train"
+        for number, row in enumerate(datasets.load_dataset(repository, *parts, split=split), start=1):
             yield Record(number, without_null(row), unit="row", columns=list(row))
     except Exception as error:  # the library passes on any exception of its own dependencies
         what = f"no file, and the hub gave no data set: {first_line(error)}"
-        raise source.invalid(f"{what}; give a JSONL file") from error
+        raise source.invalid(f"{what}; give OWNER/NAME[:CONFIG][:SPLIT], or a JSONL file") from error
 
 
 @dataclass

@@ -270,6 +270,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "greedy": None if greedy is None else _further_metrics(greedy),
         "greedy_skipped": why_not_greedy(plan, paths) if plan.test else None,
         "also": [_further_metrics(test) for test in other_tests(plan, paths)],
+        **({"tested_before": True} if paths.tested_before.exists() else {}),
         "seconds": session_seconds(paths),
         "plan": plan.identity(),
         "halo_forge": __version__,

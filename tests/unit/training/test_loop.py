@@ -642,7 +642,7 @@ def test_a_run_has_no_fewer_cycles_than_are_done(tmp_path: Path) -> None:
     ("now", "said"),
     [
         (OTHERWISE, r"training\.batch: 8 there, 4 now"),
-        (replace(PLAN, cycles=4), "cycles: 3 there, 4 now"),
+        (replace(PLAN, cycles=2), "cycles: 3 there, 2 now"),
         (replace(PLAN, training=TrainSettings(steps=0)), r"training\.steps: 30 there, 0 now"),  # --epochs 3
     ],
 )
@@ -651,6 +651,14 @@ def test_once_a_model_was_tested_it_stays_the_model(tmp_path: Path, now: Plan, s
     place.final.write_text("{}")
     with pytest.raises(StoreError, match=said):
         claim(place, now)
+
+
+def test_a_finished_run_gets_another_cycle_and_records_that_it_was_tested(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=3)
+    place.final.write_text("{}")
+    claim(place, replace(PLAN, cycles=4))
+    assert place.tested_before.exists()
+    assert [path.name for path in tmp_path.glob("final.json*")] == ["final.json.old-1"]
 
 
 def test_once_a_model_was_tested_the_control_may_come_or_go(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import gzip
+import itertools
 import json
 import shutil
 import threading
@@ -32,6 +33,7 @@ from halo_forge.training.spec import SftSpec
 from halo_forge.types import Language, Problem, PromptStyle
 from halo_forge.types.project import Project, Tree
 from support.rafting import candidate
+from support.running import write_lines
 
 END = 2  # <|im_end|> of the real tokenizer, and of the one here
 LONG = 10_000
@@ -645,8 +647,24 @@ class TestHub:
         with pytest.raises(SampleFileError) as caught:
             read("org/data")
         assert str(caught.value) == (
-            "org/data: no file, and the hub gave no data set: no way to org/data; give a JSONL file"
+            "org/data: no file, and the hub gave no data set: no way to org/data; "
+            "give OWNER/NAME[:CONFIG][:SPLIT], or a JSONL file"
         )
+
+    @pytest.mark.engines("datasets")
+    @pytest.mark.parametrize(
+        ("parts", "answer"), [(":test", "default test"), (":hard", "hard train"), (":hard:test", "hard test")]
+    )
+    def test_a_configuration_and_a_split(
+        self, parts: str, answer: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        """The library reads a folder as it reads a repository."""
+        monkeypatch.chdir(tmp_path)
+        for config, split in itertools.product(("default", "hard"), ("train", "test")):
+            write_lines(f"org/data/{config}/{split}.jsonl", [{"prompt": "q", "completion": f"{config} {split}"}])
+        configs = [{"config_name": name, "data_dir": name} for name in ("default", "hard")]
+        Path("org/data/README.md").write_text(f"---\nconfigs: {json.dumps(configs)}\n---\n")
+        assert shown(read(f"org/data{parts}")) == [("[u:q]", f"{answer}|")]
 
     @pytest.mark.engines("datasets")
     def test_its_rows(self, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -257,7 +257,10 @@ class SftOptions(TrainingOptions):
 
     model: Model = None
     data: Annotated[
-        str | None, options.path_option(metavar="FILE", help="A JSONL file, a data set of the hub, or a problem set.")
+        str | None,
+        options.path_option(
+            metavar="FILE", help="A JSONL file, a hub's OWNER/NAME[:CONFIG][:SPLIT], or a problem set."
+        ),
     ] = None
     prompt_columns: Annotated[
         str | None, Option(metavar="A,B", help="The columns of the prompt, if they have unusual names.")

@@ -39,7 +39,7 @@ def run_raft(options: RaftOptions) -> None:
     console.print(f"model    {result.model}", soft_wrap=True)
     if str(spec.prompts) == "demo":
         console.print("next     16 problems check the pipeline, but can't detect a gain below 20 pts.")
-        test = ["--model", str(spec.model), "--prompts", "mbcpp:one-example", "--references", "all"]
+        test = ["--model", str(spec.model), "--prompts", "mbcpp:strong", "--references", "all"]
         command = f"{program()} benchmark full {shlex.join(test)}"
         console.print(f"         For a real test:\n         {command}", soft_wrap=True)
 

@@ -20,7 +20,6 @@ from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.languages.c import MAIN
 
 PROBE_FLAGS = (
-    "-std=gnu++20",
     "-w",
     "-O0",
     "-fsanitize=address,undefined,float-cast-overflow",

@@ -11,7 +11,7 @@ from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems import ProblemSet, jsonl
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.registry import load_rows
-from halo_forge.problems.rows import known_format
+from halo_forge.problems.rows import FORMAT, known_format
 from halo_forge.types import Framework, JSONObject, Match, Problem
 
 
@@ -28,6 +28,11 @@ def records_of(problems: ProblemSet, *, is_beside_source: bool) -> dict[str, JSO
     return records
 
 
+def with_tests(record: JSONObject, tests: str | None) -> JSONObject:
+    """A record with new tests, if there are any. They include its ``cases``, whose inputs were calls."""
+    return record if tests is None else {key: record[key] for key in record if key != "cases"} | {"tests": tests}
+
+
 def _own_records(path: str) -> dict[str, JSONObject]:
     """The records of a JSON file in halo-forge's format, which keep the keys that only their owner reads."""
     if not (os.path.isfile(path) and path.lower().removesuffix(".gz").endswith((".jsonl", ".ndjson", ".json"))):
@@ -35,7 +40,8 @@ def _own_records(path: str) -> dict[str, JSONObject]:
     records, source = {}, Source(path, ProblemFileError)
     with suppress(ProblemFileError), open_file(path, source) as stream:
         for record in read_records(stream, source):
-            if known_format(record.data) is not jsonl.FORMAT:
+            assert FORMAT.of_record is not None
+            if known_format(record.data) is not FORMAT or FORMAT.of_record(record.data) is not jsonl.FORMAT:
                 return {}
             ids = [record.data[key] for key in ("id", *jsonl.ID_KEYS) if record.data.get(key) is not None]
             name = str(ids[0]) if ids else positional_id(record)

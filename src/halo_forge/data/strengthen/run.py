@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from halo_forge.data.strengthen.records import with_tests
 import hashlib
 import json
 import threading
@@ -76,7 +77,7 @@ def open_strengthener(judging: Judging, tests: int, seed: int, cancel: threading
         yield Strengthener(judging.verifier, judging.verifier, tests, seed)
         return
 
-    config = replace(judging.config, compile_flags=(*(judging.config.compile_flags or ()), *PROBE_FLAGS))
+    config = replace(judging.config, compile_flags=(*(judging.config.compile_flags or ["-std=gnu++17"]), *PROBE_FLAGS))
     with closing(open_judge(config, cancel)) as probing:
         probing.verifier.prepare(languages)
         yield Strengthener(judging.verifier, probing.verifier, tests, seed)
@@ -126,7 +127,7 @@ def strengthen_set(
             done[found.id] = found
 
         ordered = [done[problem.id] for problem in problems]
-        content = b"".join(encode_line(records[x.id] | ({"tests": x.tests} if x.tests else {})) for x in ordered)
+        content = b"".join(encode_line(with_tests(records[one.id], one.tests)) for one in ordered)
         journal.append(_encode(_mark(content)))  # first, because it identifies the file as ours
         disk.atomic_write(files.problems, [content])
         disk.atomic_write(files.journal, map(_encode, (stored | done | {_WRITTEN: _mark(content)}).values()))
