@@ -37,9 +37,8 @@ def test_which_one_and_is_it_real(pair: CommandLine) -> None:
     assert answer.status == 0, answer.err
     lines = answer.out.splitlines()
     assert lines[1] == "tuned is better than base: +12.2 pts at pass@1."
-    assert (
-        "tuned - base: +12.2 pts, 95% CI [+4.8, +19.6], paired p = 0.0022. Distinguishable. tuned is better."
-    ) in lines
+    assert answer.out.count("better") == 1
+    assert "+4.8 to +19.6" in answer.out
     (header,) = [line.split() for line in lines if line.startswith("model ")]
     assert header == ["model", "pass@1", "difference", "p", "compile", "rate", "tokens", "time", "energy"]
     (row,) = [line.split() for line in lines if line.startswith("tuned  ")]
@@ -73,7 +72,7 @@ def test_not_distinguishable(halo: CommandLine) -> None:
     b = write_result(halo.directory / "b.json", better)
     out = compare(halo, a.name, b.name).out
     assert out.splitlines()[1].startswith("The data cannot tell which is better: b came out +4.0 pts above a at pass@1")
-    assert "paired p = 0.5. Not distinguishable. This run reliably detects gaps of 13.7 pts or more; " in out
+    assert "\nThis run reliably detects gaps of 13.7 pts or more; " in out
     assert "a true gap of 4.0 would need about 1100 problems." in out
 
 
@@ -186,7 +185,7 @@ def test_totals_only(pair: CommandLine) -> None:
 def test_lines_of_human_eval(halo: CommandLine) -> None:
     for name, passed in (("a", 3), ("b", 9)):
         halo.write(f"{name}_results.jsonl", *({"task_id": f"H/{i}", "passed": i < passed} for i in range(12)))
-    out = compare(halo, "a_results.jsonl", "b_results.jsonl").out
+    out = compare(halo, "a_results.jsonl", "b_results.jsonl", "--verbose").out
     assert "b - a: +50.0 pts" in out
     assert "paired p = 0.031. Distinguishable." in out
 

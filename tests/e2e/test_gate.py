@@ -73,6 +73,5 @@ def test_a_gate_is_the_only_finding_and_changes_no_other_interval(halo: CommandL
     gate_low, gate_high = found["gate"]["models"][0]["interval"]
     assert f"the gate's interval is {100 * gate_low:+.1f} to {100 * gate_high:+.1f}" in screen
     assert screen.split()[0] == f"{found['gate']['outcome'].upper()}:"
-    assert f"95% CI [{100 * low:+.1f}, {100 * high:+.1f}]" in without_gate
     assert f"{100 * low:+.1f} to {100 * high:+.1f}" in without_gate
     assert (low > 0 or high < 0) == found["pairs"][0]["distinguishable"] == (gained == 30)

@@ -47,10 +47,10 @@ def test_one_result_is_compared_with_the_comparable_ones_below_it(halo: CommandL
     assert "not comparable with results/sft.json: results/quick/x.json" in answer.err
 
 
-def test_results_that_were_left_out_are_named(halo: CommandLine) -> None:
+def test_other_results_are_not_mentioned_if_the_files_were_named(halo: CommandLine) -> None:
     for name in ("a", "b", *(f"full/deep/{n}" for n in range(7)), "raft/cycle_1"):
         write_result(halo.directory / f"results/{name}.json", BAD)
     answer = halo("benchmark", "compare", "results/a.json", "results/b.json")
     assert answer.status == 0
-    assert "left out, in the folders below: 1 in results/raft, 7 in results/full/deep" in answer.err
+    assert "left out" not in answer.err
     assert "left out" not in halo("benchmark", "compare", "results").err

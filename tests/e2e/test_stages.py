@@ -53,7 +53,7 @@ def benchmark_and_compare(halo: CommandLine, engine: str) -> None:
     assert compared["baseline"] == "sft"
     assert "pass@1 after each stage of training" in (halo.directory / "stages.html").read_text()
     named = halo("benchmark", "compare", "results/benchmark.json", "results/sft.json")
-    assert "left out, in the folders below: results/raft/cycle_1.json" in named.err
+    assert "cycle_1" not in named.out + named.err
     assert "the baseline is cycle_3" in named.err
     gated = halo(*words_of(halo, f"{compare} --require no-worse --margin 3"))
     assert "the baseline is cycle_3" in gated.err

@@ -274,7 +274,7 @@ def _open_listener(resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
                 case Note(text, alarming):
                     display(Note(options_to_keywords(text, _KEYWORDS, resume_hint), alarming))
                 case Finished(result):  # show the caveats now, because the caller may only print the score
-                    for line in lines_of(caveats_of(result)):
+                    for line in lines_of(caveats_of(result), result):
                         listen(Note(str(line), alarming=line.severity is Severity.FAULT))
                     display(Note(f"result   {result.path}"))
                 case _:

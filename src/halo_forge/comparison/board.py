@@ -107,6 +107,15 @@ class Leaderboard:
         return caveat_lines(self.named_caveats)
 
     @property
+    def named_results(self) -> dict[str, Result]:
+        """The results by their names in `named_caveats`."""
+        return {
+            f"{name} on {benchmark}": result
+            for benchmark, comparison in self.benchmarks.items()
+            for name, result in comparison.named_results.items()
+        }
+
+    @property
     def named_caveats(self) -> list[tuple[str, Caveat]]:
         """Each caveat with the name of its model and benchmark."""
         return [

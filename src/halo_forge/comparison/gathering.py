@@ -45,7 +45,8 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
         added = _other_stages(results, subfolder_files) if wants_stages else []
         if added:
             notes.append(f"other stages of the same training, from the folders below: {_show_files(added)}")
-        if left_out := [file for file in subfolder_files if file not in added]:
+        left_out = [file for file in subfolder_files if file not in added]
+        if left_out and is_shell_pattern(sources):  # a user who has named the files wants no others
             advice = "to compare them too, name them or their folder"
             notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
     added_results, added_notes = load_results(added)

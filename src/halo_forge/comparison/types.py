@@ -192,6 +192,11 @@ class Comparison:
         return caveat_lines(self.named_caveats)
 
     @property
+    def named_results(self) -> dict[str, Result]:
+        """The results by their names in `named_caveats`."""
+        return {row.result.name: row.result for row in self.rows}
+
+    @property
     def named_caveats(self) -> list[tuple[str, Caveat]]:
         """Each caveat with the name of its result."""
         return [(row.result.name, caveat) for row in self.rows for caveat in row.caveats]

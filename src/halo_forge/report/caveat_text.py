@@ -1,11 +1,11 @@
-"""Sorts caveats (warnings that something besides the model affects a score) by severity, and formats them as lines.
+"""Sorts caveats (warnings that something besides the model affects a score) by their effect, and formats them.
 
 This only affects how they are shown. The result file and the JSON formats always have all caveats.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,6 +15,7 @@ from halo_forge.types import Caveat
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
+    from halo_forge.results.schema import Result
 
 
 class Severity(IntEnum):
@@ -22,7 +23,7 @@ class Severity(IntEnum):
 
     FAULT = 0  # the number is wrong or incomplete
     WARNING = 1  # the number is right for these settings, but other settings may change it
-    NOTE = 2  # the number is right, but a pass proves less than a reader may assume
+    NOTE = 2  # the number is right within a point, or a pass proves less than a reader may assume
 
 
 _FAULT_KINDS = frozenset(
@@ -47,6 +48,8 @@ _NOTE_TEXTS = {
     "in_process": "tests ran in one process with the model's code, so a model that cheats could forge a pass",
     "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
 }
+_SMALL_SHARE = 0.01  # of the samples, so a point of pass@1
+_OF_THE_WHOLE_RUN = ("unfinished", "incomplete", "incomplete_later")  # they also say how to finish it
 _STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
 
 
@@ -71,9 +74,18 @@ class CaveatLine(NamedTuple):
         return text
 
 
-def severity_of(caveat: Caveat) -> Severity:
-    """How serious a caveat is. Unknown kinds, such as those of plug-ins, are warnings."""
-    if caveat.kind in _NOTE_TEXTS:
+def _share(caveat: Caveat, result: Result | None) -> float:
+    """How far a caveat can move pass@1: the share of the samples that it concerns, or 1 if that is not known."""
+    if result is None or not result.samples.total or caveat.kind in _OF_THE_WHOLE_RUN:
+        return 1
+    if caveat.samples:
+        return min(1, caveat.samples / result.samples.total)
+    return min(1, caveat.problems / result.total) if caveat.problems and result.total else 1
+
+
+def severity_of(caveat: Caveat, result: Result | None = None) -> Severity:
+    """How serious a caveat is for its `result`. Unknown kinds, such as those of plug-ins, are warnings."""
+    if caveat.kind in _NOTE_TEXTS or _share(caveat, result) < _SMALL_SHARE:
         return Severity.NOTE
     return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULT_KINDS else Severity.WARNING
 
@@ -83,31 +95,39 @@ def ending_of(caveat: Caveat) -> str | None:
     return caveat.kind.removeprefix("agent_") if caveat.kind.startswith("agent_") else None
 
 
-def lines_of(caveats: Iterable[Caveat]) -> list[CaveatLine]:
-    """The lines for the caveats of one result, the most serious first."""
-    listed = list(caveats)
-    lines = [CaveatLine(severity_of(caveat), str(caveat)) for caveat in listed if caveat.kind not in _NOTE_TEXTS]
-    return [*sorted(lines, key=lambda line: line.severity), *_combined_note(listed)]
+def _rank(caveat: Caveat, result: Result | None) -> tuple[float, Severity]:
+    return -_share(caveat, result), severity_of(caveat, result)
 
 
-def named_caveat_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
-    """The lines for the caveats of several results, each of which comes with its result's name."""
+def lines_of(caveats: Iterable[Caveat], result: Result | None = None) -> list[CaveatLine]:
+    """The lines for caveats of one result. The one that can move its score furthest comes first."""
+    ordered = sorted(caveats, key=lambda caveat: _rank(caveat, result))
+    lines = [CaveatLine(severity_of(one, result), str(one)) for one in ordered if one.kind not in _NOTE_TEXTS]
+    return [*lines, *_combined_note(ordered)]
+
+
+def named_caveat_lines(
+    caveats: Iterable[tuple[str, Caveat]], results: Mapping[str, Result] | None = None
+) -> list[CaveatLine]:
+    """Like `lines_of` for several `results`. Each caveat comes with its result's name."""
     from halo_forge.comparison.types import caveat_lines  # slow to import, and a single run does not need it
 
-    listed = list(caveats)
-    lines = [
-        CaveatLine(severity, sentence)
-        for severity in (Severity.FAULT, Severity.WARNING)
-        for sentence in caveat_lines((name, caveat) for name, caveat in listed if severity_of(caveat) is severity)
-    ]
+    listed, results = list(caveats), results or {}
+    by_kind: dict[str, list[tuple[str, Caveat]]] = {}  # the results share a line for each kind
+    for name, caveat in listed:
+        if caveat.kind not in _NOTE_TEXTS:
+            by_kind.setdefault(caveat.kind, []).append((name, caveat))
+
+    ranks = {kind: min(_rank(one, results.get(name)) for name, one in named) for kind, named in by_kind.items()}
+    ordered = sorted(by_kind, key=ranks.__getitem__)
+    lines = [CaveatLine(ranks[kind][1], sentence) for kind in ordered for sentence in caveat_lines(by_kind[kind])]
     return [*lines, *_combined_note([caveat for _, caveat in listed])]
 
 
 def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> list[CaveatLine]:
     """The caveat lines of compared results. With `has_endings`, omit those that the table of episode endings shows."""
-    return named_caveat_lines(
-        (name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat))
-    )
+    caveats = ((name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat)))
+    return named_caveat_lines(caveats, compared.named_results)
 
 
 def remark_line(remark: str) -> CaveatLine:
@@ -117,7 +137,7 @@ def remark_line(remark: str) -> CaveatLine:
 
 
 def _combined_note(caveats: list[Caveat]) -> list[CaveatLine]:
-    """A single line for all caveats of the severity `NOTE`, however many results have them."""
+    """A single line for the caveats about what a pass proves, however many results have them."""
     kinds = {caveat.kind for caveat in caveats}
     reasons = [reason for kind, reason in _NOTE_TEXTS.items() if kind in kinds]
     return [CaveatLine(Severity.NOTE, f"{'; '.join(reasons)}.")] if reasons else []

@@ -27,6 +27,7 @@ from halo_forge.report.comparison_text import (
     per_problem_lines,
     rate_cell,
     rerun_sentence,
+    what_is_missing,
 )
 from halo_forge.report.comparison_text import Table as CellTable
 from halo_forge.report.cut_text import with_whole_commands
@@ -46,15 +47,15 @@ _UNBOUNDED_WIDTH = 10_000  # in characters; used to measure a table's natural wi
 
 def render(comparison: Comparison, console: Console) -> RenderableType:
     """The output, top to bottom. Without ``--verbose``, it has only what fits one screen for a few results."""
-    pair = _pair_to_detail(comparison)
     shows_details = is_verbose() or len(comparison.rows) <= 2
+    pair = _pair_to_detail(comparison) if shows_details or comparison.gate is not None else None
     return paragraphs(
         gate_texts(comparison) or [with_whole_commands(comparison.headline, "bold")],
         fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
-        [] if pair is None else map(Text, per_problem_lines(pair)),
+        [] if pair is None else map(Text, per_problem_lines(pair, is_brief=not is_verbose())),
         resource_lines(comparison, console),
         [_category_table(comparison)] if comparison.categories and shows_details else [],
         _warnings(comparison),
@@ -162,14 +163,18 @@ def _pair_to_detail(comparison: Comparison) -> Pair | None:
 
 
 def _sentences(comparison: Comparison) -> Iterator[str]:
+    """What the headline and the table leave open. With ``--verbose``, also each test in full."""
     baseline_pairs = against_baseline(comparison)
-    if len(baseline_pairs) > 1 and not is_verbose():
-        yield from conclusions(comparison)
+    if not is_verbose():
+        if len(baseline_pairs) == 1:
+            yield from filter(None, [what_is_missing(baseline_pairs[0][0])])
+        elif any(pair.distinguishable or pair.why_not for pair in comparison.pairs):
+            yield from conclusions(comparison)
         return
 
     for pair, line in baseline_pairs:
         yield line
-        if len(baseline_pairs) == 1 and pair.rerun_se is not None and is_verbose():
+        if len(baseline_pairs) == 1 and pair.rerun_se is not None:
             yield rerun_sentence(pair)
     if len(baseline_pairs) > 1:
         yield f"All {len(comparison.pairs)} pairs, with the problems that differ: --format json, or --output FILE"

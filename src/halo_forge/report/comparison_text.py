@@ -135,14 +135,16 @@ def rerun_sentence(pair: Pair) -> str:
     return f"{text} With the same problems and new samples, the difference would move by ±{points:.1f} pts (95%)."
 
 
-def per_problem_lines(pair: Pair) -> Iterator[str]:
+def per_problem_lines(pair: Pair, *, is_brief: bool = False) -> Iterator[str]:
     """Lines that say on how many problems each of two results does better, and which only one of them solved."""
     if pair.problems is None:
         return
-    yield (
-        f"{pluralise(pair.problems, 'problem')}: {pair.a} passes more often on {pair.better}, "
-        f"less often on {pair.worse}, equally often on {pair.equal}"
-    )
+    are_all_listed = (pair.better, pair.worse) == (len(pair.gained), len(pair.lost))  # as with one sample each
+    if not (is_brief and are_all_listed):
+        yield (
+            f"{pluralise(pair.problems, 'problem')}: {pair.a} passes more often on {pair.better}, "
+            f"less often on {pair.worse}, equally often on {pair.equal}"
+        )
     for who, other, changes in ((pair.a, pair.b, pair.gained), (pair.b, pair.a, pair.lost)):
         if changes:
             listed = []
@@ -228,6 +230,14 @@ def _consequence(pair: Pair, difference: float) -> str:
         return f"{_detectable_gaps(pair)}."
     needed = rounded_up(pair.problems_needed)
     return f"{_detectable_gaps(pair)}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
+
+
+def what_is_missing(pair: Pair) -> str | None:
+    """Why a pair has no verdict, or what one would need; ``None`` if the headline says all."""
+    if pair.why_not is not None or pair.difference is None:
+        return sentence(pair, 1)
+    is_in_headline = pair.distinguishable or pair.differing == 0 or _too_few_problems(pair)
+    return None if is_in_headline else _consequence(pair, pair.difference)
 
 
 def _observation(pair: Pair) -> str:

@@ -76,7 +76,8 @@ def result_table(result: Result) -> str:
     )
     head = "<thead><tr><th></th><th>value</th><th>95% interval</th></tr></thead>"
     caveats = "".join(
-        f"<p><b>{line.label.capitalize()}:</b> {escape(line.sentence)}</p>" for line in lines_of(caveats_of(result))
+        f"<p><b>{line.label.capitalize()}:</b> {escape(line.sentence)}</p>"
+        for line in lines_of(caveats_of(result), result)
     )
     content = f"<p><b>{title}</b></p><table>{head}<tbody>{rows}</tbody></table>{caveats}"
     return f'<div class="tex2jax_ignore mathjax_ignore">{content}</div>'  # so that a $ in a name starts no formula

@@ -67,7 +67,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     A pass@k with too few samples is only shown if the user chose the values of k (`has_own_ks`).
     """
     caveats = caveats_of(result)
-    lines = lines_of(caveat for caveat in caveats if ending_of(caveat) is None)  # the table of endings has the others
+    lines = lines_of((one for one in caveats if ending_of(one) is None), result)  # the table of endings has the others
     parts: list[RenderableType] = [_headline(result), *_protocol(result)]
     if result.unfinished is not None and lines:  # show the "unfinished" caveat before any rate
         parts.append(lines.pop(0))

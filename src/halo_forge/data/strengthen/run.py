@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from halo_forge.data.strengthen.records import with_tests
 import hashlib
 import json
 import threading
@@ -17,6 +16,7 @@ from halo_forge._util.threads import periodically
 from halo_forge.answers.extract import program_digest
 from halo_forge.data.strengthen.cpp import PROBE_FLAGS
 from halo_forge.data.strengthen.problem import CALLS, NOT_JUDGED, Strengthened, Strengthener, whole_program
+from halo_forge.data.strengthen.records import with_tests
 from halo_forge.errors import UserError, quote_path, stop_if_cancelled
 from halo_forge.problems import ProblemSet
 from halo_forge.results import load_results

@@ -231,7 +231,7 @@ def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Resul
     caveats = [(name, caveat) for name, caveat in compared.named_caveats if caveat not in running]
     if isinstance(compared, Comparison):  # its page has an `endings_section`
         caveats = [(name, caveat) for name, caveat in caveats if not ending_of(caveat)]
-    yield from named_caveat_lines(caveats)
+    yield from named_caveat_lines(caveats, compared.named_results)
 
     # Without a sandbox, the programs could have changed their tests, or anything else.
     if unsafe := ", ".join(name for name, result in results.items() if result.setting("sandbox", "tier") == "unsafe"):

@@ -24,8 +24,11 @@ const KINDS = new Map(Object.entries({
 }));
 const mean = (problem) => ratesOf(problem).reduce((a, b) => a + b, 0) / (known(problem).length || 1);
 const spread = (problem) => known(problem).length ? Math.max(...ratesOf(problem)) - Math.min(...ratesOf(problem)) : 0;
+const isNotable = (problem) => (isComparison ? differ(ratesOf(problem)) : ratesOf(problem).some((rate) => rate < 1));
 const ORDERS = new Map(Object.entries({
-  "": ["as given", () => 0],
+  // The default shows what a reader looks for, and keeps the set's order within that.
+  "": [isComparison ? "differences first" : "failures first", (a, b) => isNotable(b) - isNotable(a)],
+  given: ["as given", () => 0],
   hardest: ["hardest first", (a, b) => mean(a) - mean(b)],
   easiest: ["easiest first", (a, b) => mean(b) - mean(a)],
   ...(isComparison && { gap: ["largest difference first", (a, b) => spread(b) - spread(a)] }),
@@ -62,6 +65,7 @@ function chosenProblems() {
     const matchesWhole = !needsSample && (hits === null || hits.get(problem.id) === true);
     return matchesWhole || matchesOf(problem).length > 0;
   });
+  if (hasEpisodes && !isComparison) return chosen; // their table has its own order
   return chosen.sort((ORDERS.get(wanted.order) ?? ORDERS.get(""))[1]);
 }
 
