@@ -83,6 +83,10 @@ class TrainingError(HaloForgeError):
     """Training would not help, or it failed. Generated and judged samples are kept."""
 
 
+class SuiteFailed(HaloForgeError):
+    """No run of a suite has a result. Each run has already reported its own error."""
+
+
 class PhaseFailed(HaloForgeError):
     """A phase of RAFT ended before all its samples were generated and judged."""
 

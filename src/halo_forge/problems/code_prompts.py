@@ -10,6 +10,8 @@ import re
 import warnings
 from pathlib import PurePosixPath
 
+from halo_forge._util import python_syntax
+from halo_forge.answers.extract.syntax import CERTAIN_CODE
 from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject
 from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, NAMES, Language
@@ -42,7 +44,7 @@ def parse_python(source: str) -> ast.Module | None:
     """The syntax tree of Python source; ``None`` if it cannot be parsed."""
     try:
         with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-            return ast.parse(source)
+            return python_syntax.parse(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         return None
 
@@ -124,3 +126,11 @@ def code_in_message(message: str, language: Language, entry_point: str | None) -
         up_to_last_docstring = ("".join(from_code.rpartition(quotes)[:2]) + "\n" for quotes in ('"""', "'''"))
         candidates += [from_code, *up_to_last_docstring]
     return next((code for code in candidates if ends_in_empty_function(code, language, entry_point)), None)
+
+
+def code_at_end(prompt: str, language: Language) -> str | None:
+    """The unfinished code with which a prompt ends, after a task in words; ``None`` if it ends otherwise."""
+    tail = re.split(r"```.*\n", prompt[-_MAX_CHARACTERS:])[-1]
+    first_line = CERTAIN_CODE[language.info.syntax].search(tail)
+    candidates = [tail] if first_line is None else [tail, tail[first_line.start() :]]
+    return next((code for code in candidates if ends_in_empty_function(code, language, None)), None)

@@ -24,7 +24,6 @@ solution computes them. The prompt of an MBPP+ problem contains ``test_list``, a
 
 from __future__ import annotations
 
-import ast
 import json
 import math
 import re
@@ -34,6 +33,7 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
+from halo_forge._util import python_syntax
 from halo_forge._util.files import Record, Source
 from halo_forge.problems import humaneval, mbpp
 from halo_forge.problems.base import Format
@@ -164,7 +164,7 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
 def _too_large_inputs(problem_id: str, inputs: str) -> set[int]:
     """The indices of the inputs, given as Python source, whose results are too large."""
     try:
-        values = ast.literal_eval(inputs)
+        values = python_syntax.literal_eval(inputs)
     except (ValueError, SyntaxError, TypeError, RecursionError):  # the row differs from the published one; skip nothing
         return set()
     return {number for number, arguments in enumerate(values) if _is_too_large(problem_id, arguments)}

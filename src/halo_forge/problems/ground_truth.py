@@ -6,7 +6,6 @@ to use the keys unchanged, without the heuristics that it applies to the tests o
 
 from __future__ import annotations
 
-import ast
 import json
 import warnings
 from contextlib import suppress
@@ -14,6 +13,7 @@ from dataclasses import asdict, replace
 from pathlib import PurePosixPath
 from typing import Any
 
+from halo_forge._util import python_syntax
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import jsonl
@@ -75,7 +75,7 @@ def _has_syntax_error(problem: Problem) -> bool:
         return False
     try:
         with warnings.catch_warnings(action="ignore"), suppress(RecursionError, MemoryError):
-            ast.parse(problem.tests)
+            python_syntax.parse(problem.tests)
     except SyntaxError:
         return True
     return False

@@ -35,6 +35,7 @@ from halo_forge.rewards.opened_thinking import add_opening_thinking_tag
 from halo_forge.rewards.queries import answer_of
 from halo_forge.rewards.settings import RewardSettings
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
+from halo_forge.verifiers.python.two_passes import is_unconfirmed
 
 __all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "custom_rm", "problem_of", "reward_func"]
 
@@ -165,7 +166,7 @@ class _Batch:
         for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
             if has_tests(row):
                 tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
-                answer, problem = answer_and_problem(tagged_episode, settings.problem(row))
+                answer, problem = answer_and_problem(tagged_episode, settings.problem(row), prompt)
                 batch.answers[position], batch.problems[position] = answer, problem
         return batch
 
@@ -210,9 +211,22 @@ class _Batch:
     def _arguments(self, rows: Sequence[int]) -> tuple[list[str], list[Problem]]:
         return [self.answers[row] for row in rows], [self.problems[row] for row in rows]
 
+    def reward(self, row: int) -> float | None:
+        """The reward of a judged row. A wrong answer never gets more than one that may be right."""
+        verdict = self.verdicts[row]
+        reward = self.settings.reward(verdict)
+        if not reward or verdict.score != 0:
+            return reward
+        unconfirmed = (
+            self.settings.reward(other) or 0.0  # TRL may count a missing reward as 0
+            for position, other in self.verdicts.items()
+            if is_unconfirmed(other) and self.problems[position].hash == self.problems[row].hash
+        )
+        return max(0.0, min([reward, *unconfirmed]))
+
     def required_reward(self, row: int) -> float:
         """The reward of a row, for a trainer that needs one for every answer."""
-        reward = self.settings.reward(self.verdicts[row]) if row in self.verdicts else self.settings.no_verdict
+        reward = self.reward(row) if row in self.verdicts else self.settings.no_verdict
         if reward is not None:
             return float(reward)
         if row not in self.verdicts:
@@ -236,7 +250,7 @@ class _Batch:
                 log_metric(f"judge/{outcome}", counts[outcome] / len(verdicts))
         if log_extra is not None:
             log_extra("outcome", [verdicts[row].outcome.value if row in verdicts else None for row in positions])
-        return [self.settings.reward(verdicts[row]) if row in verdicts else None for row in positions]
+        return [self.reward(row) if row in verdicts else None for row in positions]
 
 
 def _row_at(columns: Mapping[str, Sequence[Any]], position: int) -> JSONObject:

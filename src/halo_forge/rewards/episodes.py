@@ -16,8 +16,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from halo_forge.answers.extract import extract_code
-from halo_forge.types import Language, Problem, Turn
+from halo_forge.answers.extract import extract_code, extract_program
+from halo_forge.answers.extract.completions import is_chat_answer
+from halo_forge.problems.code_prompts import code_at_end
+from halo_forge.types import Language, Problem, Sample, SampleForm, Turn
 from halo_forge.types.thinking import answer_start
 
 Text = str | Sequence[Mapping[str, Any]]
@@ -66,18 +68,32 @@ _ARGUMENT = re.compile(
 _DEFINITION = re.compile(r"^(?:(?:async )?def|class) +(\w+)|^(\w+) *= *lambda\b", re.MULTILINE)  # def f, f = lambda
 
 
-def answer_and_problem(episode: Text, problem: Problem) -> tuple[str, Problem]:
+def answer_and_problem(episode: Text, problem: Problem, prompt: Text | None = None) -> tuple[str, Problem]:
     """The answer to judge in an episode, and the problem to judge it against.
 
     In a project, the edits of earlier turns still apply, so they become the problem's history.
+    `prompt` is what the trainer gave the model, if that is known.
     """
     if problem.suffix is not None and isinstance(episode, str):  # fill-in-the-middle: the text is the answer
         return episode, problem
     if not problem.is_tree:
-        return last_code(episode, problem), problem
+        return _continued_function(prompt, episode, problem) or last_code(episode, problem), problem
     edits = [part for part in _assistant_texts(episode) if _EDITS.search(part)]
     answer = edits[-1] if edits else last_code(episode, problem)
     return answer, replace(problem, history=tuple(Turn(part, feedback="") for part in edits[:-1]))
+
+
+def _continued_function(prompt: Text | None, episode: Text, problem: Problem) -> str | None:
+    """The whole function, if a task in words ends with its start, and the episode is its body."""
+    if not isinstance(prompt, str) or not isinstance(episode, str) or problem.prompt_starts_program:
+        return None
+    if not episode.lstrip("\n").startswith(("  ", "\t")) or is_chat_answer(episode):
+        return None
+    if (start := code_at_end(prompt, problem.language)) is None:
+        return None
+    started = replace(problem, prompt=start, prompt_is_code=True)
+    body = extract_program(started, Sample(problem.id, 0, episode, SampleForm.COMPLETION))
+    return started.program_of(body) if isinstance(body, str) else None
 
 
 def last_code(episode: Text, problem: Problem) -> str:

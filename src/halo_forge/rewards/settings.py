@@ -65,8 +65,7 @@ class RewardSettings:
             else:
                 _warn_once(
                     "a problem's tests may need the answer's own process, where a pass can be forged; so an answer "
-                    "earns a reward only if it passes them all in two processes as well, unless you pass "
-                    "allow_in_process=True"
+                    "that passes only there gets no verdict, unless you pass allow_in_process=True"
                 )
 
         stops = problem.stop_at_first_failure or not self.partial_credit
@@ -74,7 +73,12 @@ class RewardSettings:
 
     def reward(self, verdict: Verdict) -> float | None:
         score = verdict.partial_score if self.partial_credit else verdict.score
-        return float(self.no_verdict) if score is None and self.no_verdict is not None else score
+        if score is not None or self.no_verdict is None:
+            return score
+        if self.partial_credit and verdict.tests_passed and verdict.tests_total:
+            # A wrong answer gets credit for these tests, so one that may be right must not get less.
+            return max(float(self.no_verdict), verdict.tests_passed / verdict.tests_total)
+        return float(self.no_verdict)
 
 
 _SETTING_NAMES = frozenset(setting.name for setting in fields(RewardSettings)) - {"defaults"}
@@ -85,7 +89,7 @@ def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
     if problem.in_process and not allow_in_process:
         raise UserError(
             "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
-            "leave such problems out, or pass allow_in_process=True"
+            "leave such problems out, or pass allow_in_process=True (or --allow-in-process)"
         )
     if problem.shares_process and not allow_in_process:  # only projects get here
         _warn_once(

@@ -93,7 +93,7 @@ def _function_end(problem: Problem, completion: str) -> int | None:
 
 def _needed_statements(problem: Problem, body: str, rest: str) -> str:
     """The statements of `rest` that the prompt's function or the tests need, in their order."""
-    statements = _statements(rest)
+    statements = top_level_statements(rest)
     providers: dict[str, list[int]] = defaultdict(list)
     variables = {name for statement in statements for name in statement.variables}
     for position, statement in enumerate(statements):
@@ -112,7 +112,7 @@ def _needed_statements(problem: Problem, body: str, rest: str) -> str:
     return "".join(statements[position].text for position in sorted(kept))
 
 
-def _statements(code: str) -> list[Code]:
+def top_level_statements(code: str) -> list[Code]:
     """The first top-level statements of Python code, each with all its clauses."""
     texts: list[str] = []
     for part in Code(code, Language.PYTHON).parts()[:_MAX_STATEMENTS]:

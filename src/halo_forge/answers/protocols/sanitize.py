@@ -19,6 +19,8 @@ import warnings
 from collections.abc import Iterator
 from itertools import accumulate
 
+from halo_forge._util import python_syntax
+
 _ANSI_ESCAPE = re.compile(r"\x1B(?:[@-Z\\-_]|\[[0-?]*[ -/]*[@-~])")  # some servers colour their answers
 _PARSED_FILENAME = "answer"
 MAX_LINES = 1000  # EvalPlus would parse half a million line ranges for this many lines
@@ -57,7 +59,7 @@ def _longest_program(lines: list[str]) -> str:
 def _first_error_line(code: str) -> int | None:
     """The number of the line, from 1, with the first syntax error; ``None`` if it is valid."""
     try:
-        ast.parse(code, _PARSED_FILENAME)
+        python_syntax.parse(code, _PARSED_FILENAME)
     except SyntaxError as error:
         return error.lineno or code.count("\n") + 1
     except (ValueError, MemoryError, RecursionError):
@@ -68,7 +70,7 @@ def _first_error_line(code: str) -> int | None:
 def _keep_needed_definitions(code: str, entry_point: str) -> str:
     """The imports of a program, and the definitions that `entry_point` uses directly or indirectly."""
     try:
-        body = ast.parse(code, _PARSED_FILENAME).body
+        body = python_syntax.parse(code, _PARSED_FILENAME).body
     except (SyntaxError, ValueError, MemoryError, RecursionError):
         return ""
     imports = [node for node in body if _is_import(node)]

@@ -24,10 +24,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store.ownership import declare
 
 _BACKLOG = 2048  # the listen queue; a trainer opens connections for a whole batch at once
-_SESSION_OPTIONS = (
-    *("sessions", "session_timeout", "session_wait", "nemo_gym"),
-    *("max_steps", "agent_config", "allow_in_process"),
-)
+_SESSION_OPTIONS = ("sessions", "session_timeout", "session_wait", "nemo_gym", "max_steps", "agent_config")
 _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
 
 
@@ -61,7 +58,13 @@ def run_server(options: ServeOptions) -> int:
         closing(Judge.from_config(replace(config, serves_clients=True), workers)) as judge,
     ):
         server = JudgeServer(
-            judge, programs, workers=workers, queue=options.queue, token=options.token, sessions=sessions
+            judge,
+            programs,
+            workers=workers,
+            queue=options.queue,
+            token=options.token,
+            sessions=sessions,
+            allow_in_process=options.allow_in_process,
         )
         app = server.app()
         host, port = listener.getsockname()[:2]

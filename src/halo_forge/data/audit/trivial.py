@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 
+from halo_forge._util import python_syntax
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.types import Problem
 
@@ -42,7 +43,7 @@ def constant_program(result: str, problem: Problem, reference: ast.Module | None
         tree = copy.deepcopy(reference)
         functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
         for node in functions:
-            node.body = ast.parse("pass" if node.name == "__init__" else f"return {result}").body
+            node.body = python_syntax.parse("pass" if node.name == "__init__" else f"return {result}").body
         return ast.unparse(tree) if functions else None  # otherwise it would be the reference itself
     if (match := _ENTRY_POINT.fullmatch(problem.entry_point or "")) is None:
         return None
@@ -62,6 +63,6 @@ def _expected_literals(tests: ast.Module) -> Iterator[str]:
 def _first_literal(*sides: ast.expr) -> list[str]:
     for side in sides:
         with suppress(ValueError, TypeError, RecursionError):
-            ast.literal_eval(side)
+            python_syntax.literal_eval(side)
             return [ast.unparse(side)]
     return []

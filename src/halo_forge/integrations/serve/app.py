@@ -97,6 +97,7 @@ class JudgeServer:
         queue: how many further requests may wait.
         token: if given, every request except ``/health`` has to include it.
         sessions: agent episodes, which are served through NeMo Gym's routes.
+        allow_in_process: whether ``/get_reward`` accepts passes that can be forged.
     """
 
     judge: Judge
@@ -105,6 +106,7 @@ class JudgeServer:
     queue: int
     token: str | None = None
     sessions: Sessions | None = None
+    allow_in_process: bool = False
 
     def __post_init__(self) -> None:
         self._max_requests = self.workers + self.queue
@@ -337,17 +339,18 @@ class JudgeServer:
     async def _get_reward(self, _: Request, body: bytes) -> JSONObject | float:
         request = RewardRequest.model_validate(_parse_json_object(body))
         if request.response is not None:  # slime's form; the rest is OpenRLHF's
-            return (await self._rewards([request.response], [request.label]))[0]
+            return (await self._rewards([request.response], [request.label], [None]))[0]
         if request.query is None or not len(request.query) == len(request.prompts) == len(request.labels):
             raise UserError("give 'query', 'prompts' and 'labels' of the same length, or 'response' and 'label'")
         answers = list(map(answer_of, request.query, request.prompts))
-        rewards = await self._rewards(answers, request.labels)
+        rewards = await self._rewards(answers, request.labels, request.prompts)
         return {"rewards": rewards, "scores": rewards, "extra_logs": {}}
 
-    async def _rewards(self, answers: list[str], labels: list[Any]) -> list[float]:
+    async def _rewards(self, answers: list[str], labels: list[Any], prompts: Sequence[str | None]) -> list[float]:
         rewards = []
-        problems = (RewardSettings().problem(problem_of(label)) for label in labels)
-        pairs = list(map(answer_and_problem, answers, problems))
+        settings = RewardSettings(allow_in_process=self.allow_in_process)
+        problems = (settings.problem(problem_of(label)) for label in labels)
+        pairs = list(map(answer_and_problem, answers, problems, prompts))
         codes = [code for code, _ in pairs]
         for verdict in await self._judge_batch("/get_reward", codes, [problem for _, problem in pairs]):
             if verdict.score is None:

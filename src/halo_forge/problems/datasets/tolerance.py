@@ -9,6 +9,7 @@ import warnings
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from halo_forge._util import python_syntax
 from halo_forge.problems.suites import build_suite
 
 _LEETCODE_DIGITS = 5  # LeetCode rounds its published results to this many decimal places
@@ -100,7 +101,7 @@ def tolerant_asserts(lines: list[str], question: str, *, is_leetcode: bool) -> l
 def _split_equality(statement: str) -> tuple[str, str, Any] | None:
     """The sources of both sides of ``assert CALL == LITERAL``, and the literal's value."""
     with suppress(SyntaxError, ValueError, TypeError, RecursionError), warnings.catch_warnings(action="ignore"):
-        match ast.parse(statement).body:
+        match python_syntax.parse(statement).body:
             case [ast.Assert(test=ast.Compare(left=ast.Call() as call, ops=[ast.Eq()], comparators=[expected]))]:
-                return ast.unparse(call), ast.unparse(expected), ast.literal_eval(expected)
+                return ast.unparse(call), ast.unparse(expected), python_syntax.literal_eval(expected)
     return None

@@ -5,7 +5,6 @@ Nothing is executed.
 
 from __future__ import annotations
 
-import ast
 import base64
 import json
 import re
@@ -16,6 +15,7 @@ from contextlib import suppress
 from decimal import Decimal
 from typing import Any
 
+from halo_forge._util import python_syntax
 from halo_forge.errors import convert_errors
 from halo_forge.problems.datasets.pickles import plain_data
 
@@ -74,7 +74,7 @@ def parse_literal(text: str) -> Any:
     with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
         if len(text) <= _MAX_LITERAL_CHARS:
             with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-                return ast.literal_eval(text.strip())
+                return python_syntax.literal_eval(text.strip())
     raise Unreadable(f"are neither JSON nor a Python literal: {reason}")
 
 

@@ -18,7 +18,15 @@ from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
-from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, pluralise, stop_if_cancelled
+from halo_forge.errors import (
+    Cancelled,
+    EngineError,
+    HaloForgeError,
+    ResultFileError,
+    SuiteFailed,
+    pluralise,
+    stop_if_cancelled,
+)
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results.companion_files import files_of_result, lacks_tries
@@ -70,7 +78,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
 
     Raises:
         UserError: a cell has a mistake; nothing was run.
-        HaloForgeError: no cell has a result. Each run has already reported its own error.
+        SuiteFailed: no cell has a result. Each run has already reported its own error.
         Cancelled: `cancel` was set. Finished work is kept.
     """
     specs = _with_common_prompts(suite.specs(), listener, former)
@@ -104,7 +112,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
             _record_as_complete(suite, spec, checked.digests[title])
     if not results:
         advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
-        raise HaloForgeError(f"no run of the suite has a result; {advice}")
+        raise SuiteFailed(f"no run of the suite has a result; {advice}")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{_title(*cell)} failed: {why}" for cell, why in failures.items())
     empty = (f"{_title(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)

@@ -102,11 +102,12 @@ def _execute_preamble(candidate: Candidate, preamble: str, names: list[str]) -> 
     candidate.send({"defines": any(name in namespace for name in names)})
 
 
-def _share(candidate: Candidate, copied: list[str], exceptions: list[str]) -> None:
-    """Link the problem's helper classes to the tester's versions."""
+def _share(candidate: Candidate, copied: list[str], exceptions: list[str], lent: dict[str, Any]) -> None:
+    """Link the problem's helpers to the tester's versions. `lent` has references to its objects."""
     namespace = candidate.module.__dict__
     candidate.copies.share(namespace.keys() & copied, namespace)
     candidate.exception_classes |= {name: namespace[name] for name in namespace.keys() & exceptions}
+    namespace |= {name: candidate.unpack(reference) for name, reference in lent.items()}
 
 
 def _kind_of(value: Any) -> Any:

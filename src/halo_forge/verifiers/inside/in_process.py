@@ -11,6 +11,7 @@ equal everything. `judging` has neither weakness.
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import os
 import re
@@ -18,13 +19,14 @@ import sys
 
 # What `importlib.machinery` and `importlib.util` offer; importing those takes longer than most suites.
 from _frozen_importlib_external import SourceFileLoader, spec_from_file_location
+from collections.abc import Container
 from types import CodeType, FrameType, ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .judging import load_suite, read_payload
 from .peer import OtherSideGone, exit_process
 from .record import FILE, Record, frames_of, solution_failure
-from .source import SOLUTION_FILE, SOLUTION_MODULE, UNPARSABLE, compile_solution, encode_prelude
+from .source import SOLUTION_FILE, SOLUTION_MODULE, UNPARSABLE, compile_solution, encode_prelude, referenced_names
 from .suite import CHECK, FIXTURES, AssertionSuite, Suite
 from .tools import Tools
 
@@ -127,13 +129,18 @@ def _run(suite: Suite, payload: dict[str, Any], solution: LocalSolution, record:
     else:
         _load(suite, codes[-1], record)
     if uses_file:
-        _give_tests_their_module(suite)
+        _give_tests_their_module(suite, {*suite.names.bare, suite.entry_point})
+    elif payload["separates_names"]:
+        _give_tests_their_module(suite, {name for name in suite.namespace if not name.startswith("__")})
     if re.search(_USES_MAIN, record.tests):  # not always, because multiprocessing would import it again
         sys.modules["__main__"] = suite.module
 
     _fail_if_unittest_patched(original_methods, record)
     if record.outcome is None:
+        at_risk = {} if uses_file else _values_at_risk(suite, codes[-1])
         _test(suite, solution, record, uses_file=uses_file)
+        if any(suite.namespace.get(name, value) is not value for name, value in at_risk.items()):
+            record.write({"names_clash": True})
     _fail_if_unittest_patched(original_methods, record)
 
 
@@ -163,11 +170,16 @@ def _load(suite: Suite, code: CodeType, record: Record) -> None:
     }
 
 
-def _give_tests_their_module(suite: Suite) -> None:
-    """Separate the tests' names from the solution's, except for those that the tests use without importing them."""
-    borrowed = {
-        name: value for name, value in suite.namespace.items() if name in {*suite.names.bare, suite.entry_point}
-    }
+def _values_at_risk(suite: Suite, code: CodeType) -> dict[str, Any]:
+    """The globals and builtins that the solution uses, and whose names the tests may bind too."""
+    values = vars(builtins) | suite.namespace
+    names = (referenced_names(code) & suite.names.used) - suite.names.free
+    return {name: values[name] for name in names if name in values}
+
+
+def _give_tests_their_module(suite: Suite, shared: Container[str | None]) -> None:
+    """Separate the tests' names from the solution's. The tests start with those in `shared`."""
+    borrowed = {name: value for name, value in suite.namespace.items() if name in shared}
     suite.module = sys.modules[_TESTS_MODULE] = ModuleType(_TESTS_MODULE)
     suite.namespace = vars(suite.module)
     suite.namespace.update(borrowed, __file__=os.getcwd() + FILE)

@@ -34,6 +34,7 @@ from .source import encode_prelude
 from .suite import AssertionSuite, FrameworkSuite, Suite
 from .tester import SolutionProxies, Tester
 from .tools import Tools
+from .wire import is_plain
 
 _POLL_INTERVAL_S = 0.001
 _PR_SET_DUMPABLE = 4
@@ -89,6 +90,8 @@ def judge(tester: Tester, payload_fd: int, result_fd: int) -> None:
     with contextlib.suppress(OtherSideGone):  # `Record.close` reports it
         if _execute_given_code(suite, payload["preamble"], tester, record):
             _run(suite, payload, tester, record)
+    if tester.met_wildcard:
+        record.write({"met_wildcard": True})
     record.close()
 
 
@@ -165,7 +168,9 @@ def _share_helpers(tools: Tools, tester: Tester, namespace: dict[str, Any]) -> d
     copied, exceptions = tools.copied_classes(), tools.exception_classes()
     tester.copies.share(copied, namespace)
     tester.exception_classes |= exceptions
-    return {"copied": copied, "exceptions": list(exceptions)}
+    stateful = tools.stateful_objects().items()
+    lent = {name: tester.lend(value) for name, value in stateful if not is_plain(type(value))}
+    return {"copied": copied, "exceptions": list(exceptions), "lent": lent}
 
 
 def _run(suite: Suite, payload: dict[str, Any], tester: Tester, record: Record) -> None:

@@ -154,6 +154,9 @@ class Peer:
         """Perform an operation that the other process requested."""
         return OPERATIONS[operation](target, *args, **kwargs)
 
+    def note_refused_comparison(self, remote: Remote) -> None:
+        """Called when a remote object is taken as unequal to a local value, without being asked."""
+
     def returns_reference(self, operation: str, target: Any) -> bool:
         """Whether the result of an operation is sent as a reference, even if it could be sent as plain data."""
         return False

@@ -133,7 +133,10 @@ class Remote:
         if type(other) is Remote:
             return other is self or ask(self, "eq", other) is True
         plain_value = ask(self, "plain")
-        return type(plain_value) is not Remote and bool(plain_value == other)  # without one, a reference came back
+        if type(plain_value) is Remote:  # it has no plain value, so a reference came back
+            _peer_of(self).note_refused_comparison(self)
+            return False
+        return bool(plain_value == other)
 
 
 def _forwarding_method(operation: str) -> Callable[..., Any]:

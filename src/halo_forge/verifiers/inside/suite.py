@@ -20,7 +20,7 @@ from .lending import TESTS_MODULE
 from .peer import OtherSideGone
 from .record import FILE, Record, exception_text
 from .source import PREAMBLE_FILE, SOLUTION_MODULE, prompt_prelude, referenced_names
-from .tester import SolutionProxies, solution_module
+from .tester import SolutionModule, SolutionProxies
 from .tools import Names, Tools
 
 if TYPE_CHECKING:
@@ -86,6 +86,8 @@ class Suite:
         # Collect the sets of names that `Names` describes.
         from_solution = (node for node in nodes if isinstance(node, ast.ImportFrom) and node.module == SOLUTION_MODULE)
         bare = free - {alias.name for node in from_solution for alias in node.names} - {SOLUTION_MODULE, "__file__"}
+        assigned = bound_names(node for node in tree.body if isinstance(node, (ast.Assign, ast.For)))
+        assigned.update(*(node.names for node in nodes + other_nodes if isinstance(node, ast.Global)))
         unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude)}
         unfinished |= bound_names(unfinished_statement(prelude, self.entry_point))
         self.inspect_nodes([*nodes, *other_nodes, *added_imports])
@@ -98,7 +100,7 @@ class Suite:
             None if payload["preamble"] is None else _compile(preamble, PREAMBLE_FILE),
             [] if payload["prompt"] is None else [_compile(prelude, "prompt.py")],
             packages,
-            (used, free, bare, unfinished),
+            (used, free, bare, assigned, unfinished),
             prepared,
         )
 
@@ -136,7 +138,7 @@ class Suite:
         new_stand_ins = self.stand_ins(proxies, requested_names)
         self.namespace |= new_stand_ins
         if SOLUTION_MODULE in self.names.used:
-            sys.modules[SOLUTION_MODULE] = solution_module(proxies, tools.own | new_stand_ins)
+            sys.modules[SOLUTION_MODULE] = SolutionModule(proxies, tools.own | new_stand_ins)
 
     def stand_ins(self, proxies: SolutionProxies, requested_names: set[str]) -> dict[str, Any]:
         """Stand-ins for the entry point, and for the `requested_names` that the solution defines."""

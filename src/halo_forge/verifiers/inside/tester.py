@@ -6,6 +6,8 @@ solution's process, called the candidate, and limits its access to the tests' ob
 
 from __future__ import annotations
 
+import contextlib
+import os
 import types
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -14,7 +16,7 @@ from .copies import Copies
 from .exceptions import exception_class
 from .lending import TESTS_MODULE, is_allowed
 from .peer import ChannelError, OtherSideGone, Peer
-from .remote import Remote
+from .remote import Remote, ask
 
 _FROM_SOLUTION = "raised by the solution"  # a key in an exception's `__dict__` that marks where it came from
 _SOLUTION_MODULE_NUMBER = 0  # the number under which the candidate holds the solution's module
@@ -29,6 +31,7 @@ class Tester(Peer):
         signal: the signal that ended its process, if one did.
         was_used: the solution has received a request, not counting those of a framework that collects tests.
         is_collecting: a framework is collecting tests now, and inspects every object to find them.
+        met_wildcard: the tests have compared a value with an object that equals everything.
         last_call: the arguments and the value of the latest call that returned. The arguments are ``None`` if the call
             changed them, or had keywords.
     """
@@ -45,6 +48,7 @@ class Tester(Peer):
         self.signal: int | None = None
         self.was_used = False
         self.is_collecting = False
+        self.met_wildcard = False
         self.last_call: tuple[tuple[Any, ...] | None, Any] | None = None
         self._changed_arguments = False
 
@@ -110,6 +114,11 @@ class Tester(Peer):
             raise AttributeError(f"a solution can't {operation} {args[0]!r} of a {type(target).__name__} of the tests")
         return super().perform(operation, target, args, kwargs)
 
+    def note_refused_comparison(self, remote: Remote) -> None:
+        """Find out whether the object equals a random text, which reveals no expected value."""
+        with contextlib.suppress(Exception):  # an honest ``__eq__`` may expect another type
+            self.met_wildcard |= ask(remote, "eq", os.urandom(8).hex()) is True
+
     def is_own_class(self, kind: type) -> bool:
         """Whether the class `kind` is defined in the tests' module."""
         return kind.__module__ == TESTS_MODULE
@@ -159,6 +168,10 @@ class SolutionProxies:
             return self._create(name)
         return self._tester.ask("get", _SOLUTION_MODULE_NUMBER, (name,), {})
 
+    def set(self, name: str, value: Any) -> None:
+        """Assign a new value to a name in the solution's process."""
+        self._tester.ask("set", _SOLUTION_MODULE_NUMBER, (name, value), {})
+
     def _create(self, name: str) -> Any:
         kind = self.kinds[name]
         if type(kind) is str:  # "value" or "class"
@@ -170,14 +183,27 @@ class SolutionProxies:
         return created
 
 
-def solution_module(proxies: SolutionProxies, created: dict[str, Any]) -> types.ModuleType:
-    """The module ``solution`` that a test file imports."""
+class SolutionModule(types.ModuleType):
+    """The module ``solution`` that a test file imports. Patches to it also apply in the solution's process."""
 
-    def get(name: str) -> Any:
+    def __init__(self, proxies: SolutionProxies, created: dict[str, Any]) -> None:
+        super().__init__("solution")
+        # Our own state has keys that start with "__", which are never forwarded. "__patched" has the original values.
+        self.__dict__.update(created, __stand_ins=proxies, __patched={})
+
+    def __getattr__(self, name: str) -> Any:
         if name.startswith("__"):
             raise AttributeError(f"module 'solution' has no attribute {name!r}")
-        return vars(module).setdefault(name, proxies.get(name))
+        value = self.__dict__[name] = self.__dict__["__stand_ins"].get(name)
+        return value
 
-    module = types.ModuleType("solution")
-    vars(module).update(created, __getattr__=get)
-    return module
+    def __setattr__(self, name: str, value: Any) -> None:
+        if not name.startswith("__"):
+            self.__dict__["__patched"].setdefault(name, getattr(self, name, None))
+            self.__dict__["__stand_ins"].set(name, value)
+        self.__dict__[name] = value
+
+    def __delattr__(self, name: str) -> None:
+        if name in self.__dict__["__patched"]:  # unittest.mock deletes a name to undo a patch
+            self.__dict__["__stand_ins"].set(name, self.__dict__["__patched"].pop(name))
+        del self.__dict__[name]

@@ -29,6 +29,7 @@ REFERENCES = ("mine", "yours", "copy")
 _JSON_TYPES = frozenset({type(None), bool, float, str})
 IMMUTABLE = _JSON_TYPES | {int}
 _HEX_THRESHOLD = 1 << 2048  # larger integers are sent in hex: decimal is slow, and Python limits its digits
+_MAX_ORDERED_SET = 32  # items; finding the layout of a set takes quadratic time
 _ARRAY_KINDS = "biufcmMSU"  # the numpy `dtype.kind` codes for numbers, times and text
 _FRAME_MODULES, _SERIES_MODULES = ("pandas", "pandas.core.frame"), ("pandas", "pandas.core.series")  # by version
 _DICT_VIEWS: tuple[Any, ...] = (type({}.keys()), type({}.values()), type({}.items()))
@@ -180,6 +181,22 @@ def _decode_pairs(content: Any, resolve: Resolve) -> zip[tuple[Any, Any]]:
     return zip(_decode_all(keys, resolve), _decode_all(values, resolve))  # noqa: B905 - Python 3.9
 
 
+def _set_in_order(kind: type, items: list[Any]) -> Any:
+    """A set that iterates in the order of `items`, as its original did, if one of the usual layouts does.
+
+    That order depends on the size of the set's table, and on which of two colliding items came first.
+    """
+    if len(items) <= _MAX_ORDERED_SET:
+        for order in (items, items[::-1]):
+            for start in range(len(order)):
+                rotated = order[start:] + order[:start]
+                # From a dict, the table is sized in advance, as it is for a literal or a copy.
+                for found in (kind(rotated), kind(dict.fromkeys(rotated))):
+                    if list(map(id, found)) == list(map(id, items)):
+                        return found
+    return kind(items)
+
+
 def _decode_namedtuple(content: Any, resolve: Resolve) -> Any:
     name, fields, items = content
     return _namedtuple(name, tuple(fields))(*_decode_all(items, resolve))
@@ -221,8 +238,8 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {  # by tag; c is the cont
     "tuple": lambda c, r: tuple(_decode_all(c, r)),
     "namedtuple": _decode_namedtuple,
     "dict": lambda c, r: dict(_decode_pairs(c, r)),
-    "set": lambda c, r: set(_decode_all(c, r)),
-    "frozenset": lambda c, r: frozenset(_decode_all(c, r)),
+    "set": lambda c, r: _set_in_order(set, _decode_all(c, r)),
+    "frozenset": lambda c, r: _set_in_order(frozenset, _decode_all(c, r)),
     "bytes": lambda c, r: bytes.fromhex(c),
     "bytearray": lambda c, r: bytearray.fromhex(c),
     "complex": lambda c, r: complex(*c),

@@ -12,6 +12,7 @@ import builtins
 import re
 from importlib import import_module
 
+from halo_forge._util import python_syntax
 from halo_forge._util.lru import LruCache
 from halo_forge.types import Language, Problem, SampleForm
 from halo_forge.verifiers.inside.names import free_names, stubs
@@ -26,11 +27,15 @@ _STATEFUL = re.compile(r"seed|mock|MonkeyPatch|warns|deprecated_call|\w*context|
 _UNSAFE_NAMES = (UNSAFE_NAMES - {"exit", "quit"}) | {"callable", "dir", "hasattr", "id", "issubclass", "type"}
 _READING = {*dir(str), *dir(frozenset), "get", "items", "keys", "values", "args", "exception", "value", "randint"}
 _TESTING = re.compile(r"assert[A-Z]\w*|fail|subTest|skip\w*|parametrize|xfail|exit|maxsize|platform")
-# A class with bases or with its own ``==``. Its objects may not compare or print as their copies do.
-_SPECIAL_CLASS = re.compile(r"^class \w+\((?!(object|\w*Error|\w*Exception|)\))|\bdef __eq__\b", re.MULTILINE)
+# A class with bases or with its own operators. Its objects may not compare or print as their copies do.
+_SPECIAL_CLASS = re.compile(
+    r"^class \w+\((?!(object|\w*Error|\w*Exception|)\))|\bdef __(eq|[lg][te]|r?sub)__\b", re.MULTILINE
+)
 # "Write a function max(values)", "implement `max`"
 _ASKED_NAME = re.compile(r"(?i)\b(?:def|functions?|called|named|write|implement|own|and) `?(\w+)[(`]")
 _CONTAINERS = (ast.List, ast.Dict, ast.Set, ast.ListComp, ast.DictComp, ast.SetComp)
+_CONTAINER_CLASSES = {"list", "dict", "set", "bytearray", "deque", "defaultdict", "Counter", "OrderedDict"}
+_ORDERINGS = (ast.Lt, ast.LtE, ast.Gt, ast.GtE)
 
 
 def runs_in_process(problem: Problem) -> bool:
@@ -58,8 +63,9 @@ def _replaces_a_builtin(problem: Problem) -> bool:
 @LruCache
 def _are_plain(tests: str, preamble: str | None, prompt: str | None, candidate: str | None) -> bool:
     entry_point = suite_fields(tests, prompt, candidate, preamble)["entry_point"] or ""
-    tree, given = ast.parse(tests, "/tests.py"), ast.parse(preamble or "", "preamble.py")
-    given.body += prompt_prelude(prompt or "", entry_point or None).body
+    tree, given = python_syntax.parse(tests, "/tests.py"), python_syntax.parse(preamble or "", "preamble.py")
+    with python_syntax.PARSER_LOCK:
+        given.body += prompt_prelude(prompt or "", entry_point or None).body
     if given.body and _has_state(given, tree):
         return False
 
@@ -93,10 +99,15 @@ class _Reader:
         self._own -= {*stubs(given), entry_point}
 
         self._called = {entry_point, *(_name(node.func) for node in nodes if isinstance(node, ast.Call))}
+        # ``abs(f(1) - 0.5) < 1e-6`` compares numbers, and an object with its own operators could only cheat it.
+        calls = (node for node in nodes if isinstance(node, ast.Call) and _name(node.func).endswith("abs"))
+        self._distances = {part for call in calls for part in nodes_of(call)}
         self._free = free_names(nodes) - self._own - {SOLUTION_MODULE}
         self._wrappers = {SOLUTION_MODULE, "Solution()"}  # they only hold the solution's functions
         self._calls: set[ast.AST] = set()  # of the solution
         self._containers: set[str] = set()  # variables with the tests' own lists, dicts and sets
+        self._nested: set[str] = set()  # those of them that have further containers in them
+        self._inner: set[str] = set()  # variables for parts of other containers; a call's changes do not reach them
         self._results: set[str] = set()  # variables with something that the solution has returned
         self._stale: set[str] = set()  # results whose originals a later call may have changed
 
@@ -115,6 +126,10 @@ class _Reader:
                 self._assign(names - {"?"}, value)
             case ast.Compare(ops=[ast.Is() | ast.IsNot(), *_], comparators=[other, *_]):
                 return isinstance(other, ast.Constant)
+            case ast.Compare(left=left, ops=[first, *_], comparators=others) if isinstance(first, _ORDERINGS):
+                return not self._mixes_operands([left, *others])
+            case ast.BinOp(left=left, right=right) if node not in self._distances:
+                return not self._mixes_operands([left, right])
             case ast.Subscript(value=value, ctx=ast.Store() | ast.Del()):
                 return self._is_being_built(value)
             case ast.AugAssign(target=value) | ast.With(items=[*_, ast.withitem(context_expr=value)]):
@@ -129,6 +144,8 @@ class _Reader:
         owner, _, name = _name(call.func).rpartition(".")
         if name in ("assertIs", "assertIsNot"):
             return any(isinstance(argument, ast.Constant) for argument in call.args[:2])
+        if owner in self._containers:  # rows.append(row)
+            self._inner |= self._variables_in(ast.Tuple(call.args, ast.Load())) & self._containers
         if owner not in self._wrappers and (owner or name in self._own or name == "Solution"):
             return True
 
@@ -138,7 +155,9 @@ class _Reader:
         passes_code = any(isinstance(part, ast.Lambda) or _name(part) in self._helpers for part in nodes_of(arguments))
         passes_result = self._holds_result(arguments)
         self._calls.add(call)
-        self._stale |= self._results
+        for argument in arguments.elts:
+            self._inner |= self._wrapped_by(argument)
+        self._stale |= self._results | self._inner
         return not (is_class or passes_code or passes_result)
 
     def _accepts_attribute(self, node: ast.Attribute) -> bool:
@@ -154,14 +173,39 @@ class _Reader:
     def _assign(self, names: set[str], value: ast.expr) -> None:
         self._stale -= names
         self._results -= names
+        self._inner -= names
         if _name(value) in self._wrappers:
             self._wrappers |= names
         elif self._holds_result(value):
             self._results |= names
         elif shared := self._containers & {_name(part) for part in getattr(value, "elts", [value])}:
             self._results |= shared  # they now have a second name, whose changes a copy would hide
-        elif isinstance(value, _CONTAINERS):
+        else:
+            self._assign_data(names, value)
+
+    def _assign_data(self, names: set[str], value: ast.expr) -> None:
+        if _is_container(value):
+            self._inner |= self._wrapped_by(value)
             self._containers |= names
+            if any(map(_is_container, nodes_of(value)[1:])):
+                self._nested |= names
+        elif isinstance(value, ast.Subscript) and self._variables_in(value) & self._nested:
+            self._inner |= names  # first = rows[0]
+
+    def _wrapped_by(self, value: ast.expr) -> set[str]:
+        """The variables whose data an expression puts into a new container, as ``[row]`` and ``rows[1:]`` do."""
+        if isinstance(value, ast.List | ast.Tuple | ast.Dict):
+            return self._variables_in(value) & self._containers
+        is_slice = isinstance(value, ast.Subscript) and isinstance(value.slice, ast.Slice)
+        return self._variables_in(value) & self._nested if is_slice or _is_container(value) else set()
+
+    def _variables_in(self, value: ast.expr) -> set[str]:
+        return set(map(_name, nodes_of(value))) if self._containers else set()  # most suites have none
+
+    def _mixes_operands(self, operands: list[ast.expr]) -> bool:
+        """Whether an operator gets a result and a value of the tests, which a proxy refuses."""
+        are_results = [operand in self._calls or _name(operand) in self._results for operand in operands]
+        return any(are_results) and not all(are_results)
 
     def _holds_result(self, node: ast.AST) -> bool:
         return any(part in self._calls or _name(part) in self._results for part in nodes_of(node))
@@ -172,6 +216,14 @@ class _Reader:
     def _is_constant(self, name: str) -> bool:
         """Whether a name of the solution is a function or an exception, or a variable that no call has changed."""
         return name in self._called or name.endswith(("Error", "Exception")) or not self._calls
+
+
+def _is_container(node: ast.AST) -> bool:
+    if isinstance(node, ast.Call):
+        return _name(node.func).rpartition(".")[2] in _CONTAINER_CLASSES
+    if isinstance(node, ast.BinOp):  # [0] * 3
+        return _is_container(node.left)
+    return isinstance(node, _CONTAINERS)
 
 
 def _name(node: ast.AST) -> str:

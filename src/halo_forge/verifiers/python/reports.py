@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
+from typing import NamedTuple
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import ResourceLimits
@@ -11,6 +12,13 @@ from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure
 
 _FAILURE_OUTCOMES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # trusted without the nonce
+
+
+class SuiteRun(NamedTuple):
+    """The verdict on a run of a suite, and the tester's report from which it was made."""
+
+    verdict: Verdict
+    report: JSONObject
 
 
 def read_report(result: bytes, nonce: str | None) -> JSONObject:

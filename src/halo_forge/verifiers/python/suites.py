@@ -9,6 +9,7 @@ import ast
 import re
 import warnings
 
+from halo_forge._util import python_syntax
 from halo_forge._util.lru import LruCache
 from halo_forge.types import Framework, JSONObject
 from halo_forge.verifiers.inside.lending import TESTS_MODULE
@@ -39,7 +40,7 @@ def framework_of(tests: str, candidate: str | None) -> Framework:
     if not _DEFINES_TESTS.search(tests):
         return Framework.ASSERTS
     try:
-        tree = ast.parse(tests, "/tests.py")
+        tree = python_syntax.parse(tests, "/tests.py")
     except UNPARSABLE:  # the tester reports it
         return Framework.ASSERTS
     uncalled = [test for test in uncalled_tests(tree, nodes_of(tree)) if test.name != candidate]
@@ -97,7 +98,8 @@ def compile_suite(
         directories: where installed packages are.
     """
     try:
-        suite = _InspectedSuite(suite_fields(tests, prompt, entry_point, preamble), directories)
+        with python_syntax.PARSER_LOCK:
+            suite = _InspectedSuite(suite_fields(tests, prompt, entry_point, preamble), directories)
         return suite.compiled, suite.is_repeatable
     except Exception:
         return b"", False

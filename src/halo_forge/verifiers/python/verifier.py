@@ -5,7 +5,7 @@ Other installed packages are not visible in the strict sandbox, so a verdict doe
 hashes are the same in every run, so it does not depend on chance either. "Compiled" means that the source parses.
 `halo_forge.verifiers.inside.judging` explains how a suite is protected from the solution, and
 `halo_forge.verifiers.inside.in_process` how much of that protection remains if both run in one process.
-`processes` chooses between the two for each problem.
+`processes` chooses between the two for each problem, and `two_passes` combines them for training.
 """
 
 from __future__ import annotations
@@ -16,10 +16,12 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from importlib.metadata import PackageNotFoundError, version
 
 from halo_forge._util.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
+from halo_forge.answers.extract.examples import without_examples
 from halo_forge.errors import JudgeError, ToolchainError, last_line
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
 from halo_forge.types import (
@@ -41,9 +43,10 @@ from halo_forge.verifiers.forgery import describe_python_forgery
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.python.batches import PARSED, run_in_batches
 from halo_forge.verifiers.python.processes import runs_in_process
-from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
+from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.shipped import pytest_packages
 from halo_forge.verifiers.python.suites import compile_suite, framework_of, skip_asserts, suite_fields
+from halo_forge.verifiers.python.two_passes import judge_in_two_passes
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
@@ -96,23 +99,19 @@ class PythonVerifier:
             return builder.build(code.outcome, compiled=False, detail=code.detail)
         if problem.test_style not in _SUITE_STYLES:
             return self._judge_program(problem, problem.program_of(code, sample.form), builder)
-        judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
+        if sample.form is not SampleForm.PROGRAM:
+            code = without_examples(problem, code)
         if not runs_in_process(problem):
-            return judge(problem, code, builder)
-
-        in_one_process = replace(problem, in_process=True)
+            return self._judge_tests(problem, code, builder).verdict
         if problem.in_process or not problem.for_training:
-            return judge(in_one_process, code, builder)
+            return self._judge_tests(replace(problem, in_process=True), code, builder).verdict
+        return judge_in_two_passes(problem, code, partial(self._judge_tests, code=code, builder=builder))
 
-        # Training needs both passes: one cannot be forged, and the other sees what copying hides.
-        verdict = judge(problem, code, builder)
-        if verdict.passed:
-            with suppress(JudgeError):  # a missing verdict would end some trainers' runs
-                verdict = judge(in_one_process, code, builder)
-        # A right answer may fail in two processes, so a wrong one must get no credit for the tests that it passes.
-        return verdict if verdict.passed or not verdict.tests_passed else replace(verdict, tests_passed=0)
+    def _judge_tests(self, problem: Problem, code: str, builder: VerdictBuilder) -> SuiteRun:
+        judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
+        return judge(problem, code, builder)
 
-    def _judge_test_by_test(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
+    def _judge_test_by_test(self, problem: Problem, code: str, builder: VerdictBuilder) -> SuiteRun:
         """Judge a suite whose time limit applies to each test.
 
         All tests first run together under one limit. If a test hits the limit, a new run with a fresh limit starts at
@@ -121,22 +120,37 @@ class PythonVerifier:
         tests, passed, cpu_s = str(problem.tests), 0, 0.0
         while True:
             remaining_problem = replace(problem, tests=skip_asserts(tests, passed))
-            verdict = self._judge_suite(remaining_problem, code, builder)
+            verdict, report = self._judge_suite(remaining_problem, code, builder)
             if verdict.tests_passed is None or verdict.tests_total is None:  # the answer does not parse
-                return verdict
+                return SuiteRun(verdict, report)
             cpu_s += 0.0 if verdict.cpu_s is None else verdict.cpu_s
             total = passed + verdict.tests_total
             passed += verdict.tests_passed
+            whole = replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s)
             if verdict.outcome is not Outcome.TIME_LIMIT:
-                return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s)
+                return SuiteRun(whole, report)
             if verdict.tests_passed == 0:  # the first test of this run used up the whole limit
                 detail = f"test {passed + 1} of {total}: {verdict.detail}"
-                return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s, detail=detail)
+                return SuiteRun(replace(whole, detail=detail), report)
 
-    def _judge_suite(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
+    def _judge_suite(self, problem: Problem, code: str, builder: VerdictBuilder) -> SuiteRun:
         """Judge an answer with a test suite, which runs in the answer's process if `Problem.in_process` is true."""
-        execution, report, limits = self._run_suite(problem, builder.sample.form, code)
-        if report.get("did_not_start") and not problem.for_training:  # in training, all answers fail alike
+        run = self._judge_once(problem, code, builder)
+        if run.verdict.passed or not run.report.get("names_clash"):
+            return run
+
+        # Tests may replace a name of the answer on purpose or by accident, and their text does not say which.
+        with suppress(JudgeError):
+            separate = self._judge_once(problem, code, builder, separates_names=True)
+            if (separate.verdict.tests_passed or 0) > (run.verdict.tests_passed or 0):
+                return separate
+        return run
+
+    def _judge_once(
+        self, problem: Problem, code: str, builder: VerdictBuilder, *, separates_names: bool = False
+    ) -> SuiteRun:
+        execution, report, limits = self._run_suite(problem, builder.sample.form, code, separates_names)
+        if report.get("did_not_start"):
             raise JudgeError(f"the tests can't be used: {report['detail']}")
 
         verdict = suite_verdict(execution, report, limits, builder)
@@ -144,7 +158,7 @@ class PythonVerifier:
             verdict = replace(verdict, outcome=Outcome.WRONG_ANSWER, detail=forgery, tests_passed=0)
         if problem.wants_errors and not verdict.passed:
             verdict = replace(verdict, errors=self._suite_errors(problem, code, verdict, report, builder))
-        return verdict
+        return SuiteRun(verdict, report)
 
     def _suite_errors(
         self, problem: Problem, code: str, verdict: Verdict, report: JSONObject, builder: VerdictBuilder
@@ -160,7 +174,9 @@ class PythonVerifier:
         source = problem.program_of(code, builder.sample.form)
         return self._judge_program(replace(problem, tests=None, cases=()), source, builder).errors
 
-    def _run_suite(self, problem: Problem, form: SampleForm, code: str) -> tuple[Execution, JSONObject, ResourceLimits]:
+    def _run_suite(
+        self, problem: Problem, form: SampleForm, code: str, separates_names: bool
+    ) -> tuple[Execution, JSONObject, ResourceLimits]:
         prompt = problem.given_code(form)
         suite_texts = (problem.tests, prompt, problem.entry_point, problem.preamble)
         framework = problem.framework
@@ -174,6 +190,7 @@ class PythonVerifier:
         nonce = secrets.token_hex(16) if problem.in_process else None
         payload = {**suite_fields(*suite_texts), "code": code, "form": form, "framework": framework, "word": nonce}
         payload["stop_at_first_failure"] = problem.stop_at_first_failure
+        payload["separates_names"] = separates_names
         attachment = self._pytest_attachment() if framework is Framework.PYTEST else bytecode
         limits = self._limits(problem, f"{code}{problem.tests}")
         if problem.in_process:

@@ -1,0 +1,120 @@
+"""Removes a Python answer's own examples, so that only the problem's tests decide.
+
+An example is a top-level statement that tries the answer out, such as ``assert f(1) == 2``. It may
+fail, wait for input or never end, although the function is right. A statement that may prepare
+something for the definitions or for the tests stays.
+"""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge.answers.extract.choice import MAX_TEST_CHARS
+from halo_forge.answers.extract.code import Code
+from halo_forge.answers.extract.completions import top_level_statements
+from halo_forge.types import Language, Problem
+
+_MAX_CHARACTERS = 100_000  # a longer answer is judged unchanged
+_STATEMENT = re.compile(r"^(?!(?:def|class|import|from|if __name__)\b)[A-Za-z_>]", re.M)
+_DEFINITION = re.compile(r"\s*(?:@|(?:async +)?def |class )")
+_ALWAYS_KEPT = re.compile(r"\b(?:def|class|import|__name__|setrecursionlimit)\b")
+_DEMONSTRATES = re.compile(r"\bassert\b|^>>>|\b(?:print|input|testmod|(?:unit|py)test\.main)\(", re.M)
+_KEEPS_STATE = re.compile(r"\bglobal\b|\bcls\.|cache|memo|\bopen\(")
+# Such tests run or import the answer as a script, and look at what its statements do.
+_RUNS_SCRIPT = re.compile(
+    r"solution\.py|runpy|importlib|__import__|subprocess|^[ \t]+(?:import|from) solution\b|sys\.stdout *=", re.M
+)
+_CALLED = re.compile(r"(?<![\w.])(\w++)\(")
+_OWNER = re.compile(r"(?<![\w.])(\w++)[.\[]")  # "table" in table[0] and in table.append
+
+
+def without_examples(problem: Problem, code: str) -> str:
+    """The code with blank lines in place of its examples, so that line numbers stay the same."""
+    if len(code) > _MAX_CHARACTERS or not _STATEMENT.search(code):
+        return code
+    tests = Code(str(problem.tests)[:MAX_TEST_CHARS], Language.PYTHON)
+    if _RUNS_SCRIPT.search(tests.text):
+        return code
+
+    statements = top_level_statements(code)
+    examples = _find_examples(statements, problem, tests)
+    texts = ("\n" * part.text.count("\n") if part in examples else part.text for part in statements)
+    return "".join(texts) + code[sum(len(part.text) for part in statements) :]
+
+
+def _find_examples(statements: list[Code], problem: Problem, tests: Code) -> set[Code]:
+    definitions = [part for part in statements if _DEFINITION.match(part.masked)]
+    wanted = _names_wanted_by(tests) | set(re.findall(r"\w+", problem.entry_point or ""))
+    tested = [part for part in definitions if part.defined & wanted]
+    if not tested:  # the statements may be the body of the prompt's function
+        return set()
+
+    defined = {str(part.name) for part in definitions}
+    needed = _with_dependencies(wanted, definitions)
+    own_tests = {
+        str(part.name)
+        for part in definitions
+        if part.name not in needed and _DEMONSTRATES.search(part.masked) and not _changed_by(part) & needed
+    }
+    # Without state, a call that nobody reads cannot prepare anything.
+    harmless_calls = own_tests if _has_state(statements, definitions, needed) else defined
+
+    examples = set()
+    for part in reversed(statements[statements.index(tested[0]) + 1 :]):
+        called = set(_CALLED.findall(part.masked))
+        is_example = _DEMONSTRATES.search(part.masked) or called & harmless_calls
+        is_whole = part is statements[-1] or _is_balanced(part)  # the token limit may cut the last one
+        if is_example and is_whole and not _ALWAYS_KEPT.search(part.masked) and not _changed_by(part) & needed:
+            examples.add(part)
+        else:
+            needed |= _names_read_by(part) if part in definitions else part.words
+    return examples
+
+
+def _names_wanted_by(tests: Code) -> set[str]:
+    """The names that the tests may take from the answer: all but those that they define."""
+    return tests.words - {*re.findall(r"(?m)^(?:def|class) (\w+)", tests.text)}
+
+
+def _names_read_by(definition: Code) -> set[str]:
+    """The global names that a definition may read, also in its f-strings and default values."""
+    if "global" in definition.words:
+        return definition.words
+    defaults = re.findall(r"= *(\w+) *[,)]", definition.masked)
+    return (definition.words - definition.bound).union(defaults)
+
+
+def _with_dependencies(names: set[str], definitions: list[Code]) -> set[str]:
+    """The names, and all that their definitions read, directly or through other definitions."""
+    needed, unvisited = set(names), set(definitions)
+    while reached := {part for part in unvisited if part.defined & needed}:
+        unvisited -= reached
+        needed.update(*map(_names_read_by, reached))
+    return needed
+
+
+def _changed_by(statement: Code) -> set[str]:
+    """The global names that a statement may bind, or whose values it may change."""
+    if statement.masked.lstrip().startswith(("assert", "print", "unittest.main", "pytest.main")):
+        return set()
+    owners = set(_OWNER.findall(statement.masked))
+    if _DEFINITION.match(statement.masked) and "global" not in statement.words:
+        return owners - statement.bound
+    return owners | statement.bound | statement.variables
+
+
+def _has_state(statements: list[Code], definitions: list[Code], needed: set[str]) -> bool:
+    """Whether calling a definition may change what later calls or the tests see."""
+    defined = {part.name for part in definitions}
+    return any(
+        _KEEPS_STATE.search(part.masked) or defined.intersection(_OWNER.findall(part.masked))
+        if part in definitions
+        else part.variables & needed
+        for part in statements
+    )
+
+
+def _is_balanced(statement: Code) -> bool:
+    """Whether a statement is whole, and not continued by a line without indentation."""
+    opened, closed = (sum(map(statement.masked.count, brackets)) for brackets in ("([{", ")]}"))
+    return opened == closed and not statement.masked.rstrip().endswith(("\\", ","))
