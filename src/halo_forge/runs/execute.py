@@ -18,6 +18,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.runs.counts import Counts
+from halo_forge.runs.failing_references import with_failing_references
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
@@ -123,6 +124,7 @@ def execute(
                 load_s=load_time(store.identity) if covers_whole_run else None,
             )
             result = add_tries(result, judging.problems, store, spec.prices)
+            result = with_failing_references(result, judging, spec, listener)
             names = source.model_names if isinstance(source, FromFile) else None
             result = deliver(result, problems, store, listener, failure=failure, advice=hint, model_names=names)
             if answered_ids is not None:

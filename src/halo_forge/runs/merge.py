@@ -27,6 +27,7 @@ from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
+from halo_forge.runs.failing_references import REFERENCE_FAILS
 from halo_forge.runs.identity import (
     WEIGHTS_WARNING,
     combined_model,
@@ -311,9 +312,13 @@ def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, 
 
 
 def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], identity: JSONObject) -> ProblemSet:
-    """Carry over the shards' caveats about the model, because it may not be on this machine."""
+    """Carry over the shards' caveats about the model and the references, which a merge does not run."""
     caveats = [caveat for shard in shards for caveat in shard.result.caveats]
-    kept = {caveat.what: caveat for caveat in caveats if caveat.kind in ("adapter_unused", "weights_changed")}
+    kept = {
+        caveat.what: caveat
+        for caveat in caveats
+        if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS)
+    }
     if warning := (identity["model"] or {}).get(WEIGHTS_WARNING):
         kept[warning] = Caveat("weights_changed", warning)
     if learned := [caveat for caveat in caveats if caveat.kind == "learned"]:
