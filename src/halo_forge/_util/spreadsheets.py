@@ -87,7 +87,9 @@ def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
     first_rows = _parse_rows(head, delimiter)
     position, header, _ = _find_header(first_rows, source)
     first_row = first_rows[position + 1] if position + 1 < len(first_rows) else []
-    is_spaced = _has_space_after_separators(header, minimum=1) or _has_space_after_separators(first_row, minimum=2)
+    is_spaced = _has_space_after_separators(header, minimum=1)
+    if "suffix" not in map(str.lower, header):  # the pieces of code around a gap may well start with spaces
+        is_spaced |= _has_space_after_separators(first_row, minimum=2)
     reader = csv.reader(itertools.chain(head, lines), delimiter=delimiter, skipinitialspace=is_spaced, strict=True)
     try:
         yield from _rows_to_records(reader, source, delimiter)

@@ -71,7 +71,7 @@ class CallReader:
         index = count_in(chunk, "index")
         call_id = str(chunk.get("id") or "")
         name = str(function.get("name") or "")
-        call = self._continued_call(index, call_id, has_name=bool(name))
+        call = self._continued_call(index, call_id, name)
         if call is None:
             self._calls.append(call := _PartialCall(index))
         call.id = call.id or call_id
@@ -82,22 +82,22 @@ class CallReader:
         if SIGNATURE in chunk:
             call.echo = {SIGNATURE: chunk[SIGNATURE]}
 
-    def _continued_call(self, index: int | None, call_id: str, *, has_name: bool) -> _PartialCall | None:
+    def _continued_call(self, index: int | None, call_id: str, name: str) -> _PartialCall | None:
         """The call that a chunk belongs to; ``None`` if it starts a new one."""
         same_index = [call for call in self._calls if index is None or call.index == index]
         if same_id := [call for call in same_index if call_id and call.id == call_id]:
             return same_id[-1]
         if not same_index:  # a new index starts a new call, unless the server miscounts in the middle of one
-            is_only_arguments = self._calls and not (has_name or call_id)
+            is_only_arguments = self._calls and not (name or call_id)
             return self._calls[-1] if is_only_arguments else None
         call = same_index[-1]
-        if not has_name:
+        if not name:
             return call
         if index is None:  # without indices, each name starts a new call
             return None
         # Gemini gives every call the index 0. But a new id in the middle of a call does not start another one.
-        has_new_id = call_id and call.id
-        return None if has_new_id and _parse_objects("".join(call.arguments)) else call
+        is_other_call = (call_id and call.id) or (call.names and name != call.name)
+        return None if is_other_call and _parse_objects("".join(call.arguments)) else call
 
     def finish(self) -> tuple[tuple[ToolCall, ...], str | None]:
         """Returns ``(calls, None)``, or ``((), what is wrong)`` if one of the calls is broken."""

@@ -82,6 +82,7 @@ def with_adapter(model: Any, adapter: Path) -> Any:
             f"{adapter}: prompt tuning and aLoRA cannot be merged into weights; serve it, and give its URL"
         )
     config.inference_mode = True
+    _add_trained_tokens(model, config)
     with warnings.catch_warnings(action="ignore"):  # the warnings that matter are checked below and raised as errors
         peft_model = peft.PeftModel(model, config)
         load_result = peft_model.load_adapter(
@@ -161,6 +162,15 @@ def _resize_embeddings(model: Any, shapes: dict[str, tuple[int, ...]]) -> None:
         if is_copy and shape[0] != len(embeddings.weight):
             model.resize_token_embeddings(shape[0], mean_resizing=False)
             return
+
+
+def _add_trained_tokens(model: Any, config: Any) -> None:
+    """Make room for the added tokens of an adapter that stores only their rows of the embeddings."""
+    indices = getattr(config, "trainable_token_indices", None) or getattr(config, "token_indices", None) or []
+    by_layer = indices.values() if isinstance(indices, dict) else [indices]
+    needed = max((index + 1 for rows in by_layer for index in rows), default=0)
+    if needed > len(model.get_input_embeddings().weight):
+        model.resize_token_embeddings(needed, mean_resizing=False)
 
 
 def _untie_adapted_layers(model: Any) -> None:
