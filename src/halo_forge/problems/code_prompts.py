@@ -11,6 +11,7 @@ import warnings
 from pathlib import PurePosixPath
 
 from halo_forge._util import python_syntax
+from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.syntax import CERTAIN_CODE
 from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject
@@ -91,6 +92,15 @@ def ends_in_empty_function(prompt: str, language: Language, entry_point: str | N
         return prompt.rstrip().endswith("{")
     function = _last_function(prompt)
     return function is not None and entry_point in (None, function.name) and all(map(_is_placeholder, function.body))
+
+
+def open_function_name(prompt: str, language: Language) -> str | None:
+    """The name of the function in which a prompt ends; ``None`` if it ends otherwise."""
+    if language is Language.PYTHON:
+        function = _last_function(prompt)
+        return None if function is None else function.name
+    code = Code(prompt[-_MAX_CHARACTERS:], language)
+    return code.last_defined(code.defined) if code.masked.rstrip().endswith("{") else None
 
 
 def _is_placeholder(statement: ast.stmt) -> bool:

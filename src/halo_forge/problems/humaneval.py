@@ -2,8 +2,9 @@
 
 Chen et al., "Evaluating Large Language Models Trained on Code", 2021. halo-forge ships the unchanged data file of
 github.com/openai/human-eval (commit 6d43fb9), with its MIT licence in ``data/HumanEval.LICENSE``. Files of that format
-are supported too, with the keys ``task_id``, ``prompt``, ``entry_point``, ``test`` and, optionally,
-``canonical_solution``, ``suffix`` and ``language``. `halo_forge.problems.evalplus` reads files with EvalPlus's inputs.
+are supported too, with the keys ``task_id``, ``prompt``, ``test`` and, optionally, ``entry_point``,
+``canonical_solution``, ``suffix`` and ``language``. So are those of HumanEval-X (Zheng et al., "CodeGeeX", 2023).
+`halo_forge.problems.evalplus` reads files with EvalPlus's inputs.
 
 The prompt is the beginning of the program. `Problem.tests` defines ``check(candidate)``, which has to be called with
 the function that `Problem.entry_point` names. A prompt may contain imports and helper functions that the suite uses
@@ -23,6 +24,7 @@ from typing import Any
 from halo_forge._util.files import Record, Source, read_records
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems.base import Format, ProblemSet, build_set
+from halo_forge.problems.code_prompts import open_function_name
 from halo_forge.problems.fields import (
     Characters,
     Code,
@@ -34,8 +36,9 @@ from halo_forge.problems.fields import (
     is_prose,
 )
 from halo_forge.problems.gaps import prefix_as_prompt, with_suffix
-from halo_forge.types import Language, Problem, SampleForm
+from halo_forge.types import JSONObject, Language, Problem, SampleForm
 from halo_forge.types.languages import NAMES
+from halo_forge.verifiers.languages.c import CPP_HEADERS, missing_headers
 
 NAME = "humaneval"
 _SHA256 = "b796127e635a67f93fb35c04f4cb03cf06f38c8072ee7cee8833d7bee06979ef"
@@ -48,6 +51,17 @@ class HumanEvalRecord(StrictRecord):
     test: Code
     canonical_solution: Code | None = None
     language: Any = None  # other tools may mean something else by it
+
+
+class HumanEvalXRecord(StrictRecord):
+    """One line of a file without entry points. HumanEval-X has a part of its code under further keys."""
+
+    task_id: TaskId
+    prompt: Code
+    test: Code
+    language: Any = None
+    declaration: Characters | None = None
+    test_setup: Characters | None = None
 
 
 class InfillingRecord(HumanEvalRecord):
@@ -71,6 +85,8 @@ def load() -> ProblemSet:
 
 
 def to_problem(record: Record, source: Source) -> Problem:
+    if record.data.get("entry_point") is None and record.data.get("suffix") is None:
+        record = replace(record, data=record.data | _implied_keys(checked(HumanEvalXRecord, record, source)))
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     language = _language(fields)
     if language is Language.PYTHON and not defines_check(fields.test):
@@ -93,7 +109,20 @@ def to_problem(record: Record, source: Source) -> Problem:
     return with_suffix(replace(problem, concept=concept), fields.suffix, record, source)
 
 
-def _language(fields: HumanEvalRecord) -> Language:
+def _implied_keys(fields: HumanEvalXRecord) -> JSONObject:
+    """The whole prompt and tests of a record, and as its entry point the function that the prompt ends in."""
+    language, declaration = _language(fields), fields.declaration or ""
+    prompt, test = fields.prompt, (fields.test_setup or "") + fields.test
+    if open_function_name(prompt, language) is None:  # Rust's prompts are only a comment
+        prompt += declaration
+    if language is Language.CPP and declaration:  # HumanEval-X's harness supplies the usual headers
+        test = missing_headers(test, prompt, CPP_HEADERS) + test
+
+    name = open_function_name(prompt, language)
+    return {} if name is None else {"prompt": prompt, "test": test, "entry_point": name}
+
+
+def _language(fields: HumanEvalRecord | HumanEvalXRecord) -> Language:
     """The key ``language``, or else the start of an id such as McEval's ``CPP/1``, or else Python."""
     if defines_check(fields.test):
         return Language.PYTHON
@@ -102,7 +131,7 @@ def _language(fields: HumanEvalRecord) -> Language:
 
 
 FORMAT = Format(
-    keys=frozenset(InfillingRecord.model_fields),
+    keys=frozenset({*InfillingRecord.model_fields, *HumanEvalXRecord.model_fields}),
     recognises=lambda row: "task_id" in row and "test" in row,
     to_problem=to_problem,
     renamed=prefix_as_prompt,

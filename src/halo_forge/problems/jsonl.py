@@ -22,6 +22,7 @@ from halo_forge._util.files import Record, Source, open_file, read_records
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import ProblemFileError, closest, convert_errors, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
+from halo_forge.problems.call_cases import assertions_of
 from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.code_prompts import (
     default_language,
@@ -142,7 +143,21 @@ def to_problem(record: Record, source: Source) -> Problem:
     starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
     with convert_errors(ValueError, to=source.error, prefix=source.at(record)):
-        return _problem_of(fields, record, source)
+        return _problem_of(_with_calls_as_tests(fields, record), record, source)
+
+
+def _with_calls_as_tests(fields: ProblemRecord, record: Record) -> ProblemRecord:
+    """Replace cases by assertions if each ``input`` is a call. The key ``stdin`` always means standard input."""
+    other_keys = (fields.tests, fields.checker, fields.interactor, fields.comparison, fields.case_sensitive)
+    if fields.cases is None or any(value is not None for value in other_keys):
+        return fields
+    pairs = [(case.stdin, case.expected_output) for case in fields.cases]
+    assertions = assertions_of(pairs, fields.prompt)
+    if not assertions or "stdin" in str(record.data["cases"]) or any(output is None for _, output in pairs):
+        return fields
+    if (_language(fields, record) or requested_language(fields.prompt)) not in (None, Language.PYTHON):
+        raise ValueError("each 'input' is a call, which works only in Python; write 'tests', or rename it to 'stdin'")
+    return fields.model_copy(update={"cases": None, "tests": "\n".join(assertions) + "\n"})
 
 
 def _problem_of(fields: ProblemRecord, record: Record, source: Source) -> Problem:

@@ -13,6 +13,8 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.problems import ground_truth, jsonl
+from halo_forge.problems.call_cases import assertions_of
+from halo_forge.problems.code_prompts import requested_language
 from halo_forge.problems.datasets import judging, parts
 from halo_forge.problems.datasets.encodings import RowTests, holds_tests, read_tests
 from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, USES_FILES, Shape, first_value, value_at
@@ -86,7 +88,7 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     explicit |= {key: value for key in _JUDGING_OPTION_KEYS if (value := value_at(row, key)) is not None}
     explicit |= parts.limits(row, shape)
     try:
-        tests = _read_row_tests(row, shape)
+        tests = _read_row_tests(row, shape, statement)
         explicit |= {key: value for key, value in tests.keys.items() if key in JUDGING_KEYS}
         judging_keys = _judging_keys(row, shape, tests, explicit, statement, defaults or {})
         keys["prompt"] = _full_prompt(statement, row, shape, tests, judging_keys, is_ready="prompt" in keys)
@@ -103,7 +105,7 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     )
 
 
-def _read_row_tests(row: JSONObject, shape: Shape) -> RowTests:
+def _read_row_tests(row: JSONObject, shape: Shape, statement: str) -> RowTests:
     reasons = [reason for path, reason in shape.not_judged.items() if value_at(row, path)]
     if row.get("input_mode", "stdio") != "stdio":
         reasons.append(USES_FILES)
@@ -120,6 +122,11 @@ def _read_row_tests(row: JSONObject, shape: Shape) -> RowTests:
     function = tests.function or first_value(row, shape.function)
     if shape.argument_lists and any(_is_assertion(*pair) for pair in tests.pairs):
         return _as_statements(tests, function)
+    if shape is DEFAULT_SHAPE and (assertions := assertions_of(tests.pairs, statement)):
+        language = NAMES.get(str(row.get("language")).lower()) or requested_language(statement)
+        if language not in (None, Language.PYTHON):
+            raise Unreadable(f"call a function in {language}, and only Python's can be called")
+        return replace(tests, pairs=(), statements=tuple(assertions))
     are_calls = tests.are_calls or row.get("entry_point") is not None
     if function is None and tests.pairs and are_calls:
         starter_functions = re.findall(r"^[ \t]*def (?!__)(\w+)", _starter_code(row, shape), re.MULTILINE)

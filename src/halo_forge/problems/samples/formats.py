@@ -40,7 +40,8 @@ LIST_FORMATS = {  # keyed by the record key that holds the list
     "completions": ListFormat("MultiPL-E", "name", "name", SampleForm.COMPLETION),
 }
 ID_KEYS = ("task_id", "problem_id", "id", "question_id")
-TEXT_KEYS = ("solution", "completion", "text")
+_FORMS = {"solution": SampleForm.SOLUTION, "completion": SampleForm.COMPLETION, "generation": SampleForm.COMPLETION}
+TEXT_KEYS = (*_FORMS, "text")  # HumanEval-X has ``generation``, and its problems' docstrings under ``text``
 PATCH_KEY = "model_patch"
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _TOKEN_KEYS = ("n_tokens", "prompt_tokens", "think_tokens")
@@ -196,10 +197,12 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
         return _prediction(record, source)
     if id_key is None:
         raise source.invalid("no 'task_id'; add the id of the problem that it answers", record)
-    if not _PROBLEM_KEYS.isdisjoint(data) and _first_present_key(data, ("solution", "completion")) is None:
+    if not _PROBLEM_KEYS.isdisjoint(data) and _first_present_key(data, tuple(_FORMS)) is None:
         raise source.invalid("a problem, not an answer to one; name a file of samples", record)
     problem = _problem_id(id_key, record, source)
     key = _first_present_key(data, TEXT_KEYS)
+    if key == "generation" and not isinstance(data[key], str):  # elsewhere it is a number, or the settings
+        key = _first_present_key(data, ("text", key))
     if key is None and record.is_text and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
         data = {**data, key: ""}  # an empty cell: the model wrote nothing
     if key is None:
@@ -207,7 +210,7 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
     text = data[key]
     if not isinstance(text, str):
         raise source.invalid(f"{key!r} must be a string, not {json_type(text)}", record)
-    fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else SampleForm(key)}
+    fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else _FORMS[key]}
     index = parse_count(data.get("index")) if key == "text" else None
     if key == "text" and index is None and data.get("index") is not None:
         raise source.invalid("'index' must be a whole number, 0 or more", record)

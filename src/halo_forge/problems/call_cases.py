@@ -1,0 +1,54 @@
+"""Reads test cases whose input is a call of the requested function, such as ``area(3, 4)``, as assertions."""
+
+from __future__ import annotations
+
+import ast
+import json
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from halo_forge._util import python_syntax
+from halo_forge.problems.code_prompts import parse_python
+
+_CALL = re.compile(r"\s*(?:print\()?(?:Solution\(\)\.)?([A-Za-z_]\w*)\(")
+_ASKS_FOR_FUNCTION = re.compile(r"(?i)\b(?:function|method|class|def|implement|returns?)\b")
+# Such a program may have to parse calls, as an evaluator of expressions does.
+_ASKS_FOR_PROGRAM = re.compile(
+    r"(?im)\b(?:stdin|standard input|a program|(?:first|single|one|each) line)\b|^\W*input\W*$"
+)
+
+
+def assertions_of(cases: Sequence[tuple[Any, Any]], prompt: str) -> list[str]:
+    """An assertion for each input and expected output; none unless all inputs call what the prompt asks for."""
+    assertions = []
+    for text, expected in cases:
+        if (call := _requested_call(text, prompt)) is None:
+            return []
+        assertions.append(f"assert {_comparison(call, expected)}")
+    return assertions if _ASKS_FOR_FUNCTION.search(prompt) and not _ASKS_FOR_PROGRAM.search(prompt) else []
+
+
+def _requested_call(text: Any, prompt: str) -> str | None:
+    called = _CALL.match(text) if isinstance(text, str) else None
+    if called is None or not re.search(rf"\b{called[1]}\b", prompt):
+        return None
+    match getattr(parse_python(text.strip()), "body", None):
+        case [ast.Expr(ast.Call(ast.Name("print"), [call]))] | [ast.Expr(ast.Call() as call)]:
+            return ast.unparse(call)
+    return None
+
+
+def _comparison(call: str, expected: Any) -> str:
+    """The expected output is a value, its source in Python or JSON, or the text that it prints as."""
+    if not isinstance(expected, str):
+        return f"{call} == {expected!r}"
+    text = expected.removesuffix("\n")
+    for parse in (python_syntax.literal_eval, json.loads):
+        with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+            value = parse(text)
+            # 101 may be a number or a string. Data sets give floats a tolerance, which needs ``==``.
+            has_floats = re.search(r"\d\.\d", text) is not None
+            return f"{call} == {value!r}" if has_floats or isinstance(value, str) else f"{call} in {(value, text)!r}"
+    return f"str({call}) == {text!r}"
