@@ -11,6 +11,9 @@ from halo_forge.types import Problem
 from halo_forge.verifiers.frameworks.messages import missing_names
 
 _MISSING_PACKAGE = re.compile(r"""cannot find package "([\w./-]+)"|unresolved import `(\w+)`""")  # Go, Rust
+# The installed version of a library may lack a class, or be an ES module that cannot be loaded.
+_MISSING_CLASS = re.compile(r"cannot find symbol\s+import (?:static )?(org\.(?:junit|hamcrest|assertj)\.[\w.]+);")
+_ES_MODULE = re.compile(r"ES Module:? \S*/node_modules/((?:@[\w.-]+/)?[\w.-]+)/")
 _ERROR = re.compile(r"\b(?:error|\w*Error)(?:\[\w+\]| [A-Z]+\d+)?: .*")
 _SYNTAX_ERROR = re.compile(
     r"SyntaxError|error: (?:expected \W[;,}]|stray |missing terminating|unterminated )"  # node; C and C++
@@ -26,6 +29,7 @@ def missing_imports(problem: Problem, output: str) -> set[str]:
     imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use)\b.*|^\s*"\S+"$', str(problem.tests)))
     # javac calls a missing class a package if a name is qualified with it, as in a.Outer.Inner.
     names = {name for name in missing_names(output) | packages if not re.search(r"(?:^|\.)[A-Z]\w*$", name)}
+    names.update(_MISSING_CLASS.findall(output), _ES_MODULE.findall(output))
     return {name for name in names if name in imports}
 
 

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
+from itertools import pairwise
+from pathlib import Path
 
 from halo_forge._util.scripts import source_file
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
@@ -12,7 +15,7 @@ from halo_forge.verifiers.joining.braces import JAVA as LEXER
 from halo_forge.verifiers.joining.classes import answer_alone
 from halo_forge.verifiers.joining.declarations import declarations
 from halo_forge.verifiers.languages.java import JVM, SYNTAX, names_of
-from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.toolchain import CompiledLanguage, literal
 
 _JARS = (  # Java ignores those that are not installed
     "junit4 hamcrest junit-jupiter-api junit-jupiter-engine junit-jupiter-params junit-vintage-engine opentest4j"
@@ -63,9 +66,19 @@ def _join(parts: ProgramParts) -> Program:
 
 
 def _adapt(spec: CompiledLanguage, _: Prebuild) -> CompiledLanguage:
-    compile_all = ("/bin/sh", "-c", 'exec "$@" tests/*.java', "javac", *spec.compile, "-cp", _CLASS_PATH)
-    run = (*JVM, "-cp", _CLASS_PATH, "-ea", "{main}")
-    return replace(spec, tests=replace(spec.tests, join=_join, compile=compile_all, run=run, writes_report=True))
+    own_jars = _class_path_in(spec.flags)
+    class_path = ":".join([*(literal(str(jar)) for jar in own_jars), _CLASS_PATH])
+    compile_all = ("/bin/sh", "-c", 'exec "$@" tests/*.java', "javac", *spec.compile, "-cp", class_path)
+    run = (*JVM, "-cp", class_path, "-ea", "{main}")
+    tests = replace(spec.tests, join=_join, compile=compile_all, run=run, writes_report=True)
+    directories = (jar if jar.is_dir() else jar.parent for jar in own_jars)
+    return replace(spec, tests=tests, compile_directories=(*spec.compile_directories, *directories))
+
+
+def _class_path_in(flags: Sequence[str]) -> list[Path]:
+    """The entries of the class path in the user's flags, such as a newer JUnit or Mockito."""
+    values = (value for flag, value in pairwise(flags) if flag in ("-cp", "-classpath", "--class-path"))
+    return [Path(entry).resolve() for value in values for entry in value.split(":") if entry]
 
 
 FRAMEWORKS = (

@@ -10,6 +10,20 @@ require('node:module')._initPaths();
 Object.freeze(require('node:assert'));
 Object.freeze(require('node:assert').strict);
 
+// Since version 5, chai is one ES module, which jest and older versions of node cannot require. They get a CommonJS copy.
+function convertChai() {
+    const fs = require('node:fs'), folder = `${process.env.NODE_PATH}/chai`;
+    if (!/['"]chai['"]/.test(fs.readFileSync(file, 'utf8')) || !fs.existsSync(folder)) return;
+    const { type, main } = require(`${folder}/package.json`);
+    if (type !== 'module') return;
+
+    const exported = (_, names) => `module.exports = {${names.replace(/(\w+) as (\w+)/g, '$2: $1')}}`;
+    const source = fs.readFileSync(`${folder}/${main}`, 'utf8').replace(/^export \{([^}]*)\}/m, exported);
+    fs.mkdirSync('node_modules');
+    fs.writeFileSync('node_modules/chai.js', `'use strict'; ${source}`);
+}
+convertChai();
+
 function end(hasPassed) {
     if (hasPassed) write(`${marker}\n`);
     exit(hasPassed ? 0 : 1);

@@ -21,7 +21,7 @@ _IDENTIFIER = re.compile(r"[^\W\d][\w$]*|\$[\w$]*")
 # The start of a line that continues the previous one: ".map(f)", "else {".
 _CONTINUATION = re.compile(r"\s*(?:[{.?:+*/%&|=,<>)-]|(?:else|catch|finally|while)\b)")
 # @Override, #[derive(Debug)], [Serializable]
-_ATTRIBUTES = re.compile(r"@[\w.]+(?:\s*\([^()]*\))?|#!?\[[^\]]*\]|\A\s*(?:\[+[^\]]*\]+\s*)+")
+_ATTRIBUTES = re.compile(r"@[\w.]+(?:\s*\((?:[^()]|\([^()]*\))*+\))?|#!?\[[^\]]*\]|\A\s*(?:\[+[^\]]*\]+\s*)+")
 _GENERIC = re.compile(r"<[^<>;(){}]*>")  # <K, V>
 _KEYWORDS = (
     r"(?:(?:fn|func|function|class|struct|enum|union|interface|trait|type|mod|record|namespace|const|let|var|static"
@@ -77,7 +77,7 @@ def declarations(text: str, lexer: Lexer) -> list[Declaration]:
     found = []
     for start, end, is_complete in _declaration_spans(masked, lexer):
         code = masked[start:end]
-        head = _ATTRIBUTES.sub(" ", code[:_MAX_HEAD_CHARS].partition("{")[0])
+        head = _ATTRIBUTES.sub(" ", code[:_MAX_HEAD_CHARS]).partition("{")[0]
         names, key = _names_after_type(head, code) if lexer.type_before_name else _names_after_keyword(head, code)
         found.append(Declaration(start, text[start:end], head, frozenset(names), key, is_complete))
     return found

@@ -26,6 +26,11 @@ _NAMED_DEFAULT = re.compile(
 )
 _EXPORT_LIST = re.compile(r"^export\s*\{([^}]*)\}", re.M)
 _VALUE = re.compile(r"\s*(?:(?:export|abstract|async)\s+)*(?:function|class|const|let|var|enum)\b")
+# Tests need not fit the answer's types, so these are hidden, unless the tests cannot compile without them.
+_NEEDS_TYPES = re.compile(r"(?<!\bMap)(?<!\bSet)(?<!\bPromise)(?<!\bfn)\b<[^\n]{1,200}?>\(|@ts-expect-error")
+# Both are also valid JavaScript. In the second, only names that are not values, such as interfaces, have the type any.
+_UNTYPED_MODULE = "Object({})"
+_TYPED_MODULE = "Object.assign({}, Object.fromEntries(Object.keys({{}}).map((key) => [key, Object()])))"
 
 
 def link_modules(answer: str, tests: str, parts: ProgramParts) -> tuple[str, str] | None:
@@ -42,7 +47,8 @@ def link_modules(answer: str, tests: str, parts: ProgramParts) -> tuple[str, str
         exports = {}
     members = ", ".join(f"{name}: {value}" for name, value in exports.items())
     value = "module.exports" if is_commonjs else f"{{ {members} }}"
-    answer += f"\n;const {module} = Object({value});"  # `Object` gives it the type any
+    template = _TYPED_MODULE if _NEEDS_TYPES.search(tests) else _UNTYPED_MODULE
+    answer += f"\n;const {module} = {template.format(value)};"
 
     def whole(name: str | None) -> str:
         """What a variable gets that is bound to the whole module, or to its default export."""
