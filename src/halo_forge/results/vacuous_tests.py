@@ -6,10 +6,12 @@ import ast
 import re
 
 from halo_forge.problems.code_prompts import parse_python
+from halo_forge.verifiers.inside.syntax import returns_result
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
 # A suite is parsed only if a statement has "assert (", or has a comparison and does not start with "assert".
 _MAY_BE_VACUOUS = re.compile(r"assert[ \t]*\(|(?:^|;)[ \t]*+(?!assert\b)[^;\n]*(?:[=!]=|[<>]|\bi[sn]\b)", re.MULTILINE)
+_CAN_FAIL = re.compile(r"assert|raise|\b(?:_?exit|quit|fail\w*|abort|exec|eval|warns|expect\w*)\(")
 
 
 def has_vacuous_test(tests: str) -> bool:
@@ -19,7 +21,7 @@ def has_vacuous_test(tests: str) -> bool:
     if (tree := parse_python(tests)) is None:  # the judge reports invalid tests
         return False
     nodes = list(ast.walk(tree))
-    if _only_prints_comparisons(nodes):
+    if not _CAN_FAIL.search(tests) and _only_reports_comparisons(nodes, "pytest" in tests):
         return True
 
     expects_failures = "xfail" in tests or "expectedFailure" in tests  # any comparison may then be there to raise
@@ -47,17 +49,18 @@ def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
     return guarded
 
 
-def _only_prints_comparisons(nodes: list[ast.AST]) -> bool:
-    functions = {node.name for node in nodes if isinstance(node, ast.FunctionDef)}
-    prints = False
+def _only_reports_comparisons(nodes: list[ast.AST], uses_pytest: bool) -> bool:
+    """Whether a suite without assertions compares values, and only prints or returns what it finds."""
+    functions = {node.name: node for node in nodes if isinstance(node, ast.FunctionDef)}
+    used = {node.id for node in nodes if isinstance(node, ast.Name)}
+    called_by_judge = (
+        node for name, node in functions.items() if name not in used and name.startswith(("check", "test"))
+    )
+    if not uses_pytest and any(map(returns_result, called_by_judge)):  # the judge checks that result
+        return False
+
     for node in nodes:
         match node:
-            case ast.Expr(value=ast.Call(func=ast.Name(id="print"), args=[ast.Compare()])):
-                prints = True
-            case ast.Expr(value=ast.Call(func=ast.Name(id=name))) if name in functions:  # check(f)
-                pass
-            case ast.Import() | ast.ImportFrom() | ast.FunctionDef() | ast.Expr(value=ast.Constant()):  # or a docstring
-                pass
-            case ast.stmt():
-                return False
-    return prints
+            case ast.Expr(value=ast.Call(func=ast.Name(id=name))) if name != "print" and name not in functions:
+                return False  # it may be a helper of the preamble, which asserts
+    return any(isinstance(node, ast.Compare) and ast.unparse(node.left) != "__name__" for node in nodes)

@@ -45,6 +45,7 @@ from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNa
 from halo_forge.verifiers.joining.libraries import check_javatuples
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
+from halo_forge.verifiers.static_memory import with_room_for_globals
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, PrecompileSpec, Toolchain, c_library
 
 FRAMEWORKS = {
@@ -400,7 +401,7 @@ def run_command(
 ) -> Command:
     """The command that runs a program with an input; `files` are those that `CompiledVerifier.compile` returned."""
     spec = toolchain.spec
-    command = toolchain.command(spec.run, spec.run_env, names, limits)
+    command = toolchain.command(spec.run, spec.run_env, names, with_room_for_globals(limits, files.values()))
     argv = command.argv
     if _ARCHIVE in files:
         argv = ("/bin/sh", "-c", _UNPACK_AND_RUN, "run", *argv)

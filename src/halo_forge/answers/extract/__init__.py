@@ -3,7 +3,7 @@
 The answer may contain markdown fences of all usual shapes, raw code with or without prose around it, reasoning blocks
 and special tokens. ``None`` means that it contains no code. Nothing is executed or repaired: the result is a slice of
 the answer, or several parts of it joined together. The only things removed are the byte order mark, CR before LF, outer
-blank lines, the indentation or quote marks of the fence, and the includes of the answer's own headers.
+blank lines, the indentation or quote marks of a block, and the includes of the answer's own headers.
 
 `turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
 `blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
@@ -28,7 +28,8 @@ import re
 import threading
 from dataclasses import dataclass, replace
 
-from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
+from halo_forge._util.text import indent_of
+from halo_forge.answers.extract.blocks import dedent, labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.infilling import with_gap_filled
@@ -79,12 +80,25 @@ def _extract(text: str, expected: ExpectedProgram) -> str | None:
     if answer is None:
         return None
     blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
-    return (
+    code = (
         choose(blocks, expected, worst=Fit.OTHER_TAG, own_headers=set(_NAMED_HEADER.findall(answer)))
         # No fence contains a program in this language, so search the text between them.
         or choose(unfenced_blocks(outside, language), expected, worst=Fit.OTHER_TAG)
         or choose(blocks, expected, worst=Fit.LAST_RESORT)
     )
+    return _without_margin(code, expected) if code and language is Language.PYTHON else code
+
+
+def _without_margin(code: str, expected: ExpectedProgram) -> str:
+    """Python code without indentation that is not its own. A function's body and a method keep theirs."""
+    margin = indent_of(code)
+    if margin == " " and not re.search(r"\n \S", code):  # some servers put a space before each answer
+        return code[1:]
+    if not margin or re.search(rf"(?m)^{margin}(?:return\b|yield\b|def \w+\(self\b)", code):
+        return code
+    name = re.split(r"\W", expected.entry_point)[0] if expected.entry_point else r"\w+"
+    is_whole = re.search(rf"(?m)^{margin}(?:def|class) {name}\b", code)
+    return dedent(code, margin) if is_whole else code
 
 
 def normalize(text: str) -> str:

@@ -107,9 +107,20 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
         extent = read_block(text, fences, i, tag if isinstance(tag, Language) else language)
         body = first_line + text[fence.end() : extent.end]
         position, i = extent.after, extent.next_fence
-        blocks.append(Block(strip_blank_lines(dedent(body, margin)), tag, extent.closed))
+        block = Block(strip_blank_lines(dedent(body, margin)), tag, extent.closed)
+        blocks.append(_with_label_as_tag(block, language))
     outside.append(text[position:])
     return [block for block in blocks if block.code], "\n\n".join(outside)
+
+
+def _with_label_as_tag(block: Block, language: Language) -> Block:
+    """Read a language's name that stands alone on a block's first line as the tag of its fence."""
+    first_line, _, rest = block.code.partition("\n")
+    label = NAMES.get(first_line.strip().lower())
+    is_command = language is Language.BASH and label is not language  # such as python3
+    if label is None or is_command or block.tag not in (None, label):
+        return block
+    return Block(strip_blank_lines(rest), label, block.closed)
 
 
 def find_fences(text: str) -> list[Fence]:

@@ -106,7 +106,7 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit, own_heade
 
     best_rank = min(codes[i].rank for i in candidate_indices)
     last_first = [i for i in reversed(candidate_indices) if codes[i].rank == best_rank]
-    name = entry_point.rpartition(".")[2] if entry_point else None
+    name = entry_point.rpartition(".")[2] if entry_point else None if expected.tests else language.info.main
     for chosen in last_first[:_MAX_CANDIDATES]:  # take the last complete block, or else the last block
         if not _is_incomplete(codes[chosen], name or codes[chosen].last_defined(tested_names), codes[:chosen]):
             break
@@ -188,8 +188,15 @@ def _conditions_for_program(codes: list[Code], has_input: bool) -> Iterator[_Con
     if has_input:
         yield lambda code: code.is_program and code in solutions and code not in dependents
         yield lambda code: code.is_program and code in solutions
+    if any(code.is_program and code.writes for code in codes):
+        dependents.update(filter(_is_outline, codes))
     yield lambda code: code.is_program and code not in dependents
     yield lambda code: code.is_program
+
+
+def _is_outline(code: Code) -> bool:
+    """Whether a block only shows the frame of a program: it prints nothing, and defines little but ``main``."""
+    return not code.writes and {name.lower() for name in code.defined} <= {"main", "program", "solution"}
 
 
 def is_finished_code(code: Code, name: str | None, earlier: Iterable[Code] = ()) -> bool:

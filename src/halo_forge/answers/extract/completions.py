@@ -171,8 +171,44 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
     masked = without_literals(sample.text, problem.language)
     if not _redefines_function(masked, name):
         return sample
-    missing_braces = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
+    missing_braces = _depth(masked) if str(problem.tests).lstrip().startswith("}") else 0
     return replace(sample, text=sample.text + "\n}" * missing_braces, form=SampleForm.SOLUTION)
+
+
+def as_function_body(problem: Problem, code: str) -> str | None:
+    """An answer's code as the rest of the prompt's function, in a language with braces; ``None`` if it is whole."""
+    name = _unclosed_function_name(problem)
+    if name is None or len(code) > _MAX_CHARACTERS:
+        return None
+
+    # A method without its class continues the prompt too, once its first line is removed.
+    before, _, signature = problem.prompt.rstrip().rpartition("\n")
+    if _depth(without_literals(before, problem.language)) > 0 and code.lstrip().startswith(signature.strip()):
+        return code.lstrip().removeprefix(signature.strip())
+
+    block = Code(code, problem.language)
+    if _redefines_function(block.masked, name):
+        return None
+    only_uses_name = (
+        code.startswith((" ", "\t")) and not block.defined and not re.search(rf"{re.escape(name)} *=", code)
+    )
+    if not only_uses_name and not _leaves_function(block.masked):
+        return None
+    return f"{code}\n}}" if _depth(block.masked) == 0 else code
+
+
+def _depth(masked: str) -> int:
+    return masked.count("{") - masked.count("}")
+
+
+def _leaves_function(masked: str) -> bool:
+    """Whether code returns from a function, or closes one, that it has not opened."""
+    depth = 0
+    for token in re.findall(r"[{}]|\breturn\b", masked):
+        if depth == 0 and token != "{":
+            return True
+        depth += _depth(token)
+    return False
 
 
 def _unclosed_function_name(problem: Problem) -> str | None:
@@ -194,4 +230,4 @@ def _redefines_function(masked: str, name: str) -> bool:
     before = masked[: definition.start()]
     is_indented = definition[0][0] in " \t"
     may_be_indented = re.search(r"\bclass\b", before) is not None or not before.strip()  # a method, or the first line
-    return (not is_indented or may_be_indented) and before.count("{") >= before.count("}")
+    return (not is_indented or may_be_indented) and _depth(before) >= 0

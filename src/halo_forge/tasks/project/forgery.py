@@ -16,7 +16,7 @@ from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest
 from halo_forge.tasks.project.own_tests import changed_test
 from halo_forge.types.project import Project
-from halo_forge.verifiers.forgery import EQUALS_EVERYTHING, PATCHES_RUNNER, USES_ANY
+from halo_forge.verifiers.forgery import EQUALS_EVERYTHING, PATCHES_RUNNER, USES_ANY, without_own_classes
 
 # Code that looks for the report's file: os.environ["REPORT"], $REPORT, or the runner's option that names it.
 _READS_REPORT_PATH = re.compile(r"(?i:env)[^\n]{0,30}?\bREPORT\b|\$\{?REPORT\b|\.\./report\b|--junit-?xml|--outputFile")
@@ -56,7 +56,8 @@ def describe_forgery(
 
     if name := changed_test(project, files, [test.name for test in expected]):
         return f"the answer changes the test {quote(name)}, which has to pass as it is"
-    if is_new(PATCHES_RUNNER) or (_patches_assert(answer) and not _patches_assert(task_source)):
+    patches_runner = is_new(PATCHES_RUNNER) and PATCHES_RUNNER.search(without_own_classes(answer))
+    if patches_runner or (_patches_assert(answer) and not _patches_assert(task_source)):
         return "the answer changes the test runner"
     if is_new(USES_ANY) or (is_new(EQUALS_EVERYTHING) and not _is_in_visible_files(EQUALS_EVERYTHING, project)):
         return "the answer has an object that equals everything"

@@ -121,7 +121,7 @@ def add_missing_calls(tree: ast.Module, nodes: list[ast.AST], candidate: str | N
     # HumanEval's tests define check(candidate), and leave the call to the harness.
     if candidate is not None and candidate != CHECK and CHECK in bound_names(tree.body) and not _calls_check(tree):
         calls.append(f"{CHECK}({candidate})")
-    added = ast.parse("\n".join(filter(None, calls)))
+    added = ast.parse("\n".join(_with_result_checked(call, tree) for call in calls if call))
     ast.increment_lineno(added, (tree.body[-1].end_lineno or 0) if tree.body else 0)  # past the end: no line to quote
     tree.body += added.body
 
@@ -130,6 +130,23 @@ def add_missing_calls(tree: ast.Module, nodes: list[ast.AST], candidate: str | N
     if guarded and (not (called or has_tests(tree)) or _has_test(guarded, _asserting_names(tree) - called)):
         tree.body = [node for node in tree.body if not is_main_guard(node)] + guarded  # last, because they may exit
     return nodes_of(added)
+
+
+def _with_result_checked(call: str, tree: ast.Module) -> str:
+    """The call of a test function, as an assertion if the function returns its result instead of asserting it."""
+    name = call.partition("(")[0]
+    for function in tree.body:
+        if isinstance(function, ast.FunctionDef) and function.name == name and returns_result(function):
+            return f"assert {call} is not False, '{name} returned False'"
+    return call
+
+
+def returns_result(function: ast.FunctionDef) -> bool:
+    """Whether a test function returns a value, and asserts nothing."""
+    if any(_contains_assertion(statement, ()) for statement in function.body):
+        return False
+    statements = (node for node in function.body if not isinstance(node, _DEFINITIONS))
+    return any(isinstance(node, ast.Return) and node.value for part in statements for node in nodes_of(part))
 
 
 def _guard_body(guard: Any, called: Container[str]) -> list[ast.stmt]:

@@ -25,12 +25,13 @@ from itertools import chain, filterfalse, pairwise
 from pathlib import PurePosixPath
 
 from halo_forge._util.text import end_of_brackets
+from halo_forge.answers.extract.completions import as_function_body
 from halo_forge.types import Problem, Sample, SampleForm
 from halo_forge.verifiers.joining.braces import C_FAMILY, Lexer
 from halo_forge.verifiers.joining.declarations import declarations, dependencies, identifiers, is_main
 
 REPORT = "report.xml"  # also for other formats, because GoogleTest insists on the extension
-_IMPORT = re.compile(r"\s*(?:#\s*include|import|use|using)\b")
+_IMPORT = re.compile(r"\s*(?:#\s*include|import|package|use|using)\b")
 _TYPE_OR_VALUE = re.compile(r"(?:\b(?:struct|class|union|enum)\b[^(;}]*+|=[^;}]*+)\Z")  # "class A", "$f = function ()"
 
 
@@ -76,12 +77,13 @@ class ProgramParts:
     def of(cls, problem: Problem, sample: Sample, code: str, marker: str) -> ProgramParts:
         """The parts of a problem and the code of a sample.
 
-        Code that does not mention the entry point is taken as the rest of the prompt's function, provided that the
-        prompt is code and mentions the entry point.
+        If the prompt is code, an answer is the rest of its function if it reads like a body, or lacks the entry point.
         """
         is_completion = sample.form is SampleForm.COMPLETION
         prompt = problem.given_code(sample.form) or ""
-        if not is_completion and problem.entry_point is not None:
+        if prompt and sample.form is SampleForm.SOLUTION and (body := as_function_body(problem, code)) is not None:
+            code, is_completion = body, True
+        elif not is_completion and problem.entry_point is not None:
             name = re.compile(rf"\b{re.escape(problem.entry_point)}\b")
             is_completion = name.search(prompt) is not None and name.search(code) is None
         return cls(prompt, code, is_completion, problem.tests or "", problem.entry_point, marker, problem.prompt)
@@ -142,8 +144,7 @@ class ProgramParts:
         trailing_declarations = [
             list(filterfalse(is_main, declarations(text[start + 1 : stop], lexer))) for start, stop in pairwise(ends)
         ]
-        defined_by_tests = {name for declaration in declarations(tests, lexer) for name in declaration.names}
-        used = identifiers(text[: end + 1], lexer) | (identifiers(tests, lexer) - defined_by_tests)
+        used = identifiers(text[: end + 1], lexer) | _undefined_names(tests, lexer)
         defined = {declaration.key for block in blocks for declaration in declarations(block, lexer)}
         kept = dependencies(chain(*trailing_declarations), lexer, used, defined)
         inner, *outer = ("".join(f"\n{item.text}" for item in block if item in kept) for block in trailing_declarations)
@@ -162,16 +163,27 @@ class ProgramParts:
         """
         return rename_duplicates(split_tests(self.tests)[1], answer, lexer, self.secret_name)
 
-    def prompt_helpers(self, lexer: Lexer) -> str:
-        """The declarations next to the prompt's function that a complete answer uses but does not define."""
-        blocks = _enclosing_blocks(self.prompt, lexer)
-        if not blocks:
-            return ""
-        own_items = declarations(self.answer, lexer)
+    def prompt_helpers(self, lexer: Lexer, levels: slice | None = None) -> str:
+        """The declarations of the prompt that a complete answer or the tests use, and that neither defines.
+
+        `levels` selects among the blocks around the prompt's function, of which the first is the file. The default
+        is all of them, except for a class that the answer defines again.
+        """
+        own_items = declarations(self.answer, lexer) if self.prompt else []
         defined = {name for declaration in own_items for name in declaration.names}
-        *siblings, _ = declarations(blocks[-1], lexer)  # the last one is the header of the prompt's function
-        candidates = [item for item in siblings if defined.isdisjoint(item.names) and not _IMPORT.match(item.head)]
-        kept = dependencies(candidates, lexer, identifiers(self.answer, lexer), {item.key for item in own_items})
+        candidates = []
+        for block in _enclosing_blocks(self.prompt, lexer)[levels or slice(None)]:
+            items = declarations(block, lexer)  # the last one is the header of the next block
+            candidates += [
+                item for item in items[:-1] if defined.isdisjoint(item.names) and not _IMPORT.match(item.head)
+            ]
+            if any(header.names & defined and "namespace" not in header.head for header in items[-1:]):
+                break
+        if not candidates:
+            return ""
+
+        used = identifiers(self.answer, lexer) | _undefined_names(split_tests(self.tests)[1], lexer)
+        kept = dependencies(candidates, lexer, used, {item.key for item in own_items})
         return "".join(f"{declaration.text}\n" for declaration in candidates if declaration in kept)
 
 
@@ -195,6 +207,10 @@ class JoinedTests:
     stub: str | None = None
     empty: str = ""
     writes_report: bool = False
+
+
+def _undefined_names(text: str, lexer: Lexer) -> set[str]:
+    return identifiers(text, lexer).difference(*(item.names for item in declarations(text, lexer)))
 
 
 def _enclosing_blocks(prompt: str, lexer: Lexer) -> list[str]:

@@ -13,6 +13,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, prompt_imports, rename_duplicates, split_tests
 from halo_forge.verifiers.joining.braces import Brace, Lexer
 from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
+from halo_forge.verifiers.joining.shared_types import without_shared_types
 
 # Both match a text that ends with the header of a block, such as "class A extends B ". The group is its name.
 _TYPE_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct)\s+(\w+)[^{};]*\Z", re.S)
@@ -21,6 +22,7 @@ _BLOCK_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace
 _FUNCTION_TEMPLATE = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
 _ACCESS_MODIFIER = re.compile(r"\b(?:public|internal)\b")
 _MAX_HEADER_CHARS = 1000
+_MEMBERS = slice(-1, None)  # of the blocks around the prompt's function, the innermost
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +48,8 @@ def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, st
     lexer = syntax.lexer
     parts = _without_own_tests(parts.normalized(lexer), syntax)
     if not parts.is_completion:
-        parts = replace(parts, answer=lexer.remove_function(parts.answer, syntax.main))
+        answer = lexer.remove_function(parts.answer, syntax.main)
+        parts = replace(parts, answer=without_shared_types(answer, parts.tests, lexer))
 
     # The imports of the tests move to the top of the source.
     _, tests = split_tests(parts.tests)
@@ -121,9 +124,17 @@ def _with_tests(parts: ProgramParts, syntax: ClassSyntax, tests: str) -> str:
         open_blocks = lexer.open_braces(parts.prompt)[:-1]  # without the brace of the prompt's function
         head = parts.prompt[: open_blocks[-1] + 1] if open_blocks else ""
         closing = "}" * len(open_blocks)
-        return f"{head}\n{parts.prompt_helpers(lexer)}{answer}\n{inside}{closing}\n{outside}"
+        return f"{head}\n{parts.prompt_helpers(lexer, _MEMBERS)}{answer}\n{inside}{closing}\n{outside}"
     head = prompt_imports(parts.prompt, answer, syntax.import_keywords)
-    return f"{head}{answer[:end_of_class]}\n{inside}{answer[end_of_class:]}\n{outside}"
+    start, end = answer[:end_of_class], answer[end_of_class:]
+    members, classes = _missing_helpers(parts, start[lexer.open_braces(start)[-1] + 1 :], lexer)
+    return f"{head}{start}\n{members}{inside}{end}\n{classes}{outside}"
+
+
+def _missing_helpers(parts: ProgramParts, class_body: str, lexer: Lexer) -> tuple[str, str]:
+    """The members of the prompt's class, and the classes before it, that a whole answer lacks."""
+    both_levels = replace(parts, answer=f"{parts.answer}\n{class_body}")
+    return both_levels.prompt_helpers(lexer, _MEMBERS), both_levels.prompt_helpers(lexer, slice(-2, -1))
 
 
 def _split_at_class_end(tests: str, lexer: Lexer) -> tuple[str, str]:

@@ -19,9 +19,10 @@ from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
-from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports, split_tests
 from halo_forge.verifiers.joining.braces import C_FAMILY
-from halo_forge.verifiers.joining.declarations import identifiers
+from halo_forge.verifiers.joining.declarations import identifiers, remove_declarations
+from halo_forge.verifiers.joining.shared_types import shared_types, without_shared_types
 from halo_forge.verifiers.languages.c_flags import with_flags
 from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
@@ -30,6 +31,7 @@ NO_TESTS = "int main(void) {}"
 MAIN = re.compile(r"\bmain\s*\(([^)]*)\)\s*(?:noexcept\s*)?(?:->\s*int\s*)?\{")
 _EXIT = re.compile(r"(?<![\w.>:])(?<!void )(?:std)?(?:::)?exit(?=\s*\(\s*[^\s)])")  # a call
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*"([^"\n]+)".*', re.M)
+_STANDARD_IMPORT = re.compile(r"^(?:#include *<(?:\w+|(?:bits/)?std[\w+]+\.h)>|using (?:namespace )?std\b).*\n", re.M)
 _CONTINUED_LINE = re.compile(r"(?:\\|\?\?/)[ \t\f\v]*\r?\n")  # ??/ is the trigraph for a backslash
 _DIRECTIVE = re.compile(r"#|%:|\?\?=")  # "#" with its digraph and trigraph
 _WHITESPACE = re.compile(r"[\s\0]*")
@@ -57,7 +59,7 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
 
     `headers` has the names that each header of the standard library declares.
     """
-    solution_files = parts.solution_files(set(_LOCAL_INCLUDE.findall(parts.tests)) - headers.keys())
+    solution_files = _solution_files(parts, headers)
     exit_name = parts.secret_name("halo_forge_exit")
     parts = parts.normalized(C_FAMILY).with_own_exit(C_FAMILY, _EXIT, exit_name)
     has_includes = "#include" in parts.answer and not parts.is_completion
@@ -67,6 +69,7 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     else:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
         answer += f"#define main halo_forge_other_main\n{parts.answer}"  # renames the answer's own main
+    answer, parts = _with_types_first(answer, parts, headers)
     tests = parts.distinct_tests(answer, C_FAMILY)
     main = C_FAMILY.find_function(tests, MAIN)
     if main is None:
@@ -91,6 +94,26 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer = pushes + answer + pushes.replace("#pragma push", "#pragma pop")
     source = f"{before}{answer}#include <assert.h>\n{after}"
     return Program(_without_includes(source, solution_files), SourceNames(source_name))
+
+
+def _with_types_first(answer: str, parts: ProgramParts, headers: Mapping[str, str]) -> tuple[str, ProgramParts]:
+    """Move the types that the tests pass to the answer before it, unless they already precede its include."""
+    _, tests = split_tests(parts.tests)
+    shared = shared_types(answer, tests, C_FAMILY)
+    if not shared:
+        return answer, parts
+
+    answer = without_shared_types(answer, tests, C_FAMILY)
+    before, _ = _split_at_answer(tests, _solution_files(parts, headers))
+    moved = [item for item in shared if item.start >= len(before)]
+    types = "".join(item.text for item in moved)
+    imports = "".join(_STANDARD_IMPORT.findall(f"{answer}\n{tests}"))
+    other_tests = remove_declarations(tests, C_FAMILY, moved.__contains__)
+    return f"{imports}{types}\n{answer}", replace(parts, tests=other_tests)
+
+
+def _solution_files(parts: ProgramParts, headers: Mapping[str, str]) -> set[str]:
+    return parts.solution_files(set(_LOCAL_INCLUDE.findall(parts.tests)) - headers.keys())
 
 
 def _constants_asked_for(parts: ProgramParts) -> set[str]:

@@ -16,6 +16,7 @@ from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, Sou
 from halo_forge.verifiers.joining.braces import GO as LEXER
 from halo_forge.verifiers.joining.declarations import is_main, remove_declarations
 from halo_forge.verifiers.joining.libraries import testify
+from halo_forge.verifiers.joining.shared_types import without_shared_types
 from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
 _SOLUTION, _TESTS = "solution_test.go", "tests_test.go"
@@ -88,6 +89,7 @@ def join(parts: ProgramParts) -> Program:
     answer = remove_declarations(
         _without_imports(source), LEXER, lambda item: is_main(item) or _TEST_HEAD.match(item.head) is not None
     )
+    answer = without_shared_types(answer, _without_imports(tests), LEXER)
     wrapped_tests = _wrap_tests(rename_duplicates(_without_imports(tests), answer, LEXER, parts.secret_name), parts)
     clause = next(filter(None, map(_PACKAGE.search, (tests, parts.prompt, source))), None)
     package = f"package {clause[1] if clause else 'solution'}\n"

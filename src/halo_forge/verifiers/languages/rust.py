@@ -18,6 +18,7 @@ from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
 from halo_forge.verifiers.joining.braces import RUST
 from halo_forge.verifiers.joining.declarations import declarations, identifiers
+from halo_forge.verifiers.joining.shared_types import without_shared_types
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 _MAIN = re.compile(r"(?:\bpub\s+)?\bfn\s+main\s*\(\s*\)[^{;]*\{")
@@ -57,7 +58,7 @@ def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
         raise JudgeError(f"the tests need crates, which rustc alone has not: {', '.join(sorted(crates_in_tests))}")
     exit_name = parts.secret_name("halo_forge_exit")
     parts = parts.normalized(RUST).with_own_exit(RUST, _EXIT, f"crate::{exit_name}")
-    answer = _answer_source(parts)
+    answer = without_shared_types(_answer_source(parts), parts.tests, RUST)
     tests = _with_main(parts.distinct_tests(answer, RUST))
     main = RUST.find_function(tests, _MAIN)
     if main is None:

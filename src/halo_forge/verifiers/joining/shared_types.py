@@ -1,0 +1,53 @@
+"""Handles types that the tests define and pass to the answer, such as ``ListNode``.
+
+The prompt shows such a type, so an answer may repeat it or rely on it. Either way the tests' definition
+is used. A type that only happens to have the same name is left to `rename_duplicates`.
+"""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge.verifiers.joining.braces import Lexer
+from halo_forge.verifiers.joining.declarations import (
+    Declaration,
+    declarations,
+    dependencies,
+    identifiers,
+    remove_declarations,
+)
+
+_TYPE = re.compile(r"\b(?:struct|class|enum|union|record|interface|typedef)\b")
+_CALLED = re.compile(r"\b(\w++)\s*+\(")
+_HEADER = re.compile(r"(?<![^;{}])[^;{}]*+\{")  # the code before an opening brace
+_NOT_FUNCTIONS = frozenset({"if", "for", "while", "switch", "catch", "func", "main", "Main"})
+
+
+def shared_types(answer: str, tests: str, lexer: Lexer) -> list[Declaration]:
+    """The tests' types that are in the signature of a tested function, with the declarations that they need."""
+    if not _TYPE.search(tests):
+        return []
+    items = declarations(tests, lexer)
+    types = {name for item in items if _TYPE.search(item.head) and "(" not in item.head for name in item.names}
+    own_functions = {name for name, _ in _signatures(tests, lexer)}
+    tested = identifiers(tests, lexer) - own_functions - types
+
+    passed = {word for name, words in _signatures(answer, lexer) if name in tested for word in words & types}
+    definitions = [item for item in items if not item.head.lstrip().startswith(("#", "using namespace"))]
+    needed = dependencies(
+        (item for item in definitions if "{" in item.text or item.names - types), lexer, passed, set()
+    )
+    return [item for item in items if item in needed]
+
+
+def without_shared_types(answer: str, tests: str, lexer: Lexer) -> str:
+    """The answer without its copies of the `shared_types`."""
+    keys = {item.key for item in shared_types(answer, tests, lexer)}
+    return remove_declarations(answer, lexer, lambda item: item.key in keys) if keys else answer
+
+
+def _signatures(source: str, lexer: Lexer) -> list[tuple[str, set[str]]]:
+    """The name of each function or method that a source defines, and the words in its header."""
+    headers = _HEADER.findall(lexer.mask_literals(source))
+    named = ((found[1], header) for header in headers if (found := _CALLED.search(header)))
+    return [(name, set(re.findall(r"\w+", header))) for name, header in named if name not in _NOT_FUNCTIONS]
