@@ -41,6 +41,7 @@ from halo_forge.types.languages import NAMES
 from halo_forge.verifiers.languages.c import CPP_HEADERS, missing_headers
 
 NAME = "humaneval"
+_REPEATED_KEYS = ("docstring", "example_test", "import", "text")  # in HumanEval-X, these repeat parts of the prompt
 _SHA256 = "b796127e635a67f93fb35c04f4cb03cf06f38c8072ee7cee8833d7bee06979ef"
 
 
@@ -131,7 +132,7 @@ def _language(fields: HumanEvalRecord | HumanEvalXRecord) -> Language:
 
 
 FORMAT = Format(
-    keys=frozenset({*InfillingRecord.model_fields, *HumanEvalXRecord.model_fields}),
+    keys=frozenset({*InfillingRecord.model_fields, *HumanEvalXRecord.model_fields, *_REPEATED_KEYS}),
     recognises=lambda row: "task_id" in row and "test" in row,
     to_problem=to_problem,
     renamed=prefix_as_prompt,

@@ -163,7 +163,7 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
     """
     if sample.form is not SampleForm.COMPLETION or len(sample.text) > _MAX_CHARACTERS:
         return sample
-    if is_chat_answer(sample.text):
+    if is_chat_answer(sample.text) or _is_program_after_space(problem, sample.text):
         return replace(sample, form=SampleForm.SOLUTION)
     name = _unclosed_function_name(problem)
     if name is None or name not in sample.text:
@@ -173,6 +173,12 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
         return sample
     missing_braces = _depth(masked) if str(problem.tests).lstrip().startswith("}") else 0
     return replace(sample, text=sample.text + "\n}" * missing_braces, form=SampleForm.SOLUTION)
+
+
+def _is_program_after_space(problem: Problem, text: str) -> bool:
+    """Whether a text is a whole Python function, after the one space that some servers put first."""
+    has_space = text.startswith((" def ", " import ", " from "))
+    return has_space and problem.language is Language.PYTHON and f"def {problem.entry_point}(" in text
 
 
 def as_function_body(problem: Problem, code: str) -> str | None:

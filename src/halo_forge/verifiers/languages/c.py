@@ -21,7 +21,7 @@ from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports, split_tests
 from halo_forge.verifiers.joining.braces import C_FAMILY
-from halo_forge.verifiers.joining.declarations import identifiers, remove_declarations
+from halo_forge.verifiers.joining.declarations import Declaration, identifiers, is_main, remove_declarations
 from halo_forge.verifiers.joining.shared_types import shared_types, without_shared_types
 from halo_forge.verifiers.languages.c_flags import with_flags
 from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
@@ -68,7 +68,8 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer += "".join(parts.complete_function(C_FAMILY))
     else:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
-        answer += f"#define main halo_forge_other_main\n{parts.answer}"  # renames the answer's own main
+        # The answer's own main is an example, which need not compile. One that stays is renamed.
+        answer += f"#define main halo_forge_other_main\n{remove_declarations(parts.answer, C_FAMILY, _is_only_main)}"
     answer, parts = _with_types_first(answer, parts, headers)
     tests = parts.distinct_tests(answer, C_FAMILY)
     main = C_FAMILY.find_function(tests, MAIN)
@@ -94,6 +95,11 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer = pushes + answer + pushes.replace("#pragma push", "#pragma pop")
     source = f"{before}{answer}#include <assert.h>\n{after}"
     return Program(_without_includes(source, solution_files), SourceNames(source_name))
+
+
+def _is_only_main(item: Declaration) -> bool:
+    """Whether a declaration is ``main``, with no other function on its last line."""
+    return is_main(item) and sum(brace.opens and brace.depth == 0 for brace in C_FAMILY.braces(item.text)) == 1
 
 
 def _with_types_first(answer: str, parts: ProgramParts, headers: Mapping[str, str]) -> tuple[str, ProgramParts]:

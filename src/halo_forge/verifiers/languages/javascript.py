@@ -12,7 +12,8 @@ from halo_forge._util.scripts import source_file
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.braces import JAVASCRIPT as LEXER
-from halo_forge.verifiers.joining.declarations import Declaration, declarations, identifiers, remove_declarations
+from halo_forge.verifiers.joining.declarations import declarations, remove_declarations
+from halo_forge.verifiers.joining.examples import without_examples
 from halo_forge.verifiers.joining.modules import link_modules
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, literal
 
@@ -27,12 +28,6 @@ _IMPORT = re.compile(  # import binding, { members } from "module"
     r"(?:(?:\*\s*+as\s++)?(?P<binding>[\w$]+))?+\s*+,?+\s*+(?P<members>\{[^}]{0,999}\})?+"
     r"\s*+(?:\bfrom\s*+|=\s*+require\(\s*+)?(?P<module>'[^'\n]+'|\"[^\"\n]+\")(?:[ \t]*+\))?",
     re.M,
-)
-_CALL = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
-# A declaration whose code does not run until it is called: "function f", "class A", "const f = (x) =>".
-_LAZY_DECLARATION = re.compile(
-    r"\A\s*(?:(?:export|default|declare|abstract|async)\s+)*(?:function|class|interface|type|enum|namespace)\b"
-    r"|=\s*(?:async\s*)?(?:function\b|class\b|[\w$]+\s*=>|\([^()]*(?:\([^()]*\)[^()]*)*\)\s*(?::[^=]*)?=>)"
 )
 _EXIT = re.compile(r"(?<![\w$.])process\s*\.\s*exit\b")
 _IS_ASYNC = re.compile(r"\b(?:async|await|then|rejects|doesNotReject|nextTick|set(?:Timeout|Immediate|Interval))\b")
@@ -75,7 +70,7 @@ def answer_and_tests(parts: ProgramParts) -> tuple[str, str]:
     if (linked := link_modules(answer, tests, parts)) is not None:
         answer, tests = linked
     elif not parts.is_completion:
-        answer = _without_examples(_EXPORT.sub("", answer), parts)
+        answer = without_examples(_EXPORT.sub("", answer), parts, LEXER, _EXIT)
     return answer, _EXPORT.sub("", use_require(tests))
 
 
@@ -94,44 +89,6 @@ def _with_awaited_statements(tests: str, prefix: str) -> str:
     for offset in sorted(offsets, reverse=True):
         tests = tests[:offset] + prefix + tests[offset:]
     return tests
-
-
-def _without_examples(answer: str, parts: ProgramParts) -> str:
-    """An answer without its top-level statements that call the tested function or ``process.exit``.
-
-    Like a ``main`` in other languages, these are examples and tests, which may fail although the function is right.
-    """
-    statements = declarations(answer, LEXER)
-    names = {parts.entry_point} if parts.entry_point else identifiers(parts.tests, LEXER)
-    tested_names = {name for statement in statements for name in statement.names & names}
-    callers: dict[str, set[str]] = {}  # name -> the functions and classes that call it
-    for statement in statements:
-        if _LAZY_DECLARATION.search(statement.head):
-            for called in _callees(statement):
-                callers.setdefault(called, set()).update(statement.names)
-    # The tested functions, and all that call them directly or indirectly, such as the answer's own runTests().
-    test_targets, pending = set(tested_names), list(tested_names)
-    while pending:
-        new = callers.pop(pending.pop(), set()) - test_targets
-        test_targets |= new
-        pending += new
-
-    results: set[str] = set()  # variables that hold results of such calls
-
-    def is_example(item: Declaration) -> bool:
-        if _LAZY_DECLARATION.search(item.head) or item.names & tested_names:
-            return False
-        calls_tested_code = not test_targets.isdisjoint(_callees(item))  # const sum = add(1, 2);
-        if calls_tested_code or not results.isdisjoint(identifiers(item.text, LEXER)):  # console.log(sum);
-            results.update(item.names)
-            return True
-        return _EXIT.match(item.head.lstrip()) is not None
-
-    return remove_declarations(answer, LEXER, is_example)
-
-
-def _callees(declaration: Declaration) -> set[str]:
-    return set(_CALL.findall(LEXER.mask_literals(declaration.text, keep_templates=True)))
 
 
 def use_require(source: str) -> str:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.braces import Lexer
+from halo_forge.verifiers.joining.examples import without_examples
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 # The patterns match comments, and strings in double and single quotes.
@@ -25,6 +26,8 @@ def _join_with_tests(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_OUTER_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
     parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(LEXER)
     answer = parts.complete_answer(LEXER)
+    if not parts.is_completion:
+        answer = without_examples(answer, parts, LEXER, _EXIT)
     own_exit = f"(function ($status) {{ if ($status === 0) echo '{parts.marker}'; exit($status); }})"
     tests = parts.with_own_exit(LEXER, _EXIT, own_exit).distinct_tests(answer, LEXER)
     return Program(f"<?php {answer}\n{tests}\necho '{parts.marker}';\n", SourceNames("main.php"))
@@ -42,6 +45,7 @@ PHP = CompiledLanguage(
     tests=JoinedTests(
         _join_with_tests, failed_assertion=re.compile(rb"AssertionError|Uncaught Exception: Test failed")
     ),
+    read_only=("php/*/cli/conf.d", "php/*/mods-available"),  # on Debian, these load ctype and other extensions
     parses_before_running=True,
     address_space=False,  # limit only the resident memory, not the virtual memory
 )
