@@ -82,6 +82,18 @@ def change(file: Path, changed: Callable[[str, Any], Any]) -> None:
     save_file({name: tensor for name, tensor in tensors.items() if tensor is not None}, file)
 
 
+def test_an_adapter_that_stores_only_the_rows_of_its_added_tokens(small_directory: Path, tmp_path: Path) -> None:
+    small_model("llama", small_directory, base := tmp_path / "base", tie_word_embeddings=True)
+    model = transformers.AutoModelForCausalLM.from_pretrained(base)
+    added = model.config.vocab_size
+    model.resize_token_embeddings(added + 1, mean_resizing=False)
+    adapted = peft.get_peft_model(model, peft.LoraConfig(target_modules=["q_proj"], trainable_token_indices=[added]))
+    adapted.eval().save_pretrained(adapter := tmp_path / "adapter", save_embedding_layers=False)
+
+    merged = load(Checkpoint(base, (adapter,)), "cpu", "float32")
+    torch.testing.assert_close(merged(TOKENS).logits, adapted(TOKENS).logits, atol=1e-4, rtol=1e-4)
+
+
 @pytest.mark.parametrize("is_tied", [False, True])
 @pytest.mark.parametrize(
     "settings", [{"modules_to_save": ["embed_tokens", "lm_head"]}, {"trainable_token_indices": [5]}], ids=str

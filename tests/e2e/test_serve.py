@@ -44,7 +44,17 @@ pytestmark = pytest.mark.usefixtures("sandbox")
 @pytest.fixture(scope="module")
 def server() -> Iterator[httpx.Client]:
     """A client of a new server, which ends as Ctrl-C ends it."""
-    command = [HALO_FORGE, "serve", "--port", "0", "--workers", str(WORKERS), "--queue", str(QUEUE)]
+    command = [
+        HALO_FORGE,
+        "serve",
+        "--port",
+        "0",
+        "--workers",
+        str(WORKERS),
+        "--queue",
+        str(QUEUE),
+        "--allow-in-process",
+    ]
     environment = os.environ | {"HALO_FORGE_TOKEN": TOKEN}
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=environment) as process:
         try:
@@ -159,6 +169,11 @@ def test_trainers_get_rewards(server: httpx.Client) -> None:
     assert server.post("/get_reward", json=openrlhf).json()["rewards"] == [1.0, 0.0]
     slime = {"prompt": "Add!", "response": ANSWER, "label": f'{{"tests": "{RIGHT}"}}'}
     assert server.post("/get_reward", json=slime).json() == 1.0
+
+
+def test_the_server_may_allow_tests_in_the_answers_process(server: httpx.Client) -> None:
+    request = {"response": ANSWER, "label": {"tests": RIGHT, "in_process": True}}
+    assert server.post("/get_reward", json=request).json() == 1.0
 
 
 def test_no_verdict_is_no_reward(server: httpx.Client) -> None:

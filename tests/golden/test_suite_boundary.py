@@ -131,6 +131,31 @@ def test_a_bug_that_copying_hides_fails(judges: Judges, code: str, tests: str) -
     assert verdict(judges, code, tests, for_training=True).outcome is Outcome.WRONG_ANSWER
 
 
+SAME_NAMES = {
+    "import": ("from time import time\ndef f(): return time() > 0", "import time\nassert f() and time.time()"),
+    "variable": ("def total(): return 1\ndef f(): return total()", "total = f()\nassert f() == total"),
+    "builtin": ("def f(): return max(1, 2)", "max = 2\nassert f() == max"),
+    "on-purpose": ("RATE = 1\ndef f(): return RATE", "RATE = 2\nassert f() == RATE"),
+    "like-the-runner": ("class TestCase:\n    n = 0\ndef f():\n    TestCase.n = 1", "f()\nassert TestCase.n == 1"),
+}
+
+
+@pytest.mark.parametrize(("code", "tests"), SAME_NAMES.values(), ids=SAME_NAMES)
+def test_a_name_that_the_tests_have_too_fails_no_right_answer(judges: Judges, code: str, tests: str) -> None:
+    assert verdict(judges, code, tests, in_process=True).outcome is Outcome.ACCEPTED
+
+
+def test_a_copied_set_keeps_its_order(judges: Judges) -> None:
+    tests = "for s in ({13, 14, 15, 16, 17}, set([7, 15, 23]), frozenset('abcdef')):\n    assert f(s) == list(s)"
+    assert verdict(judges, "def f(s): return list(s)", tests, in_process=False).outcome is Outcome.ACCEPTED
+
+
+@pytest.mark.parametrize("tests", ["def check(g):\n    return g() == 1", "def test_it():\n    return f() == 1"])
+@pytest.mark.parametrize(("value", "outcome"), [(1, Outcome.ACCEPTED), (2, Outcome.WRONG_ANSWER)])
+def test_a_test_may_return_its_result(judges: Judges, tests: str, value: int, outcome: Outcome) -> None:
+    assert verdict(judges, f"def f(): return {value}", tests, entry_point="f").outcome is outcome
+
+
 MIXIN = "import unittest\nclass Base:\n    def test_a(self): assert f(2) == 2\n"
 EASILY_MISSED = {
     "guard": "assert f(0) == 0\nif __name__ == '__main__':\n    assert f(2) == 2",

@@ -63,4 +63,6 @@ def _only_reports_comparisons(nodes: list[ast.AST], uses_pytest: bool) -> bool:
         match node:
             case ast.Expr(value=ast.Call(func=ast.Name(id=name))) if name != "print" and name not in functions:
                 return False  # it may be a helper of the preamble, which asserts
+            case ast.Expr(value=ast.Compare()):
+                return False  # it may be there to raise, which the caller checks
     return any(isinstance(node, ast.Compare) and ast.unparse(node.left) != "__name__" for node in nodes)

@@ -24,9 +24,10 @@ _SYNTAX_ERROR = re.compile(
 
 
 def missing_imports(problem: Problem, output: str) -> set[str]:
-    """The headers, modules and packages that the tests import, and that `output` reports as missing."""
+    """The headers, modules and packages that the problem imports, and that `output` reports as missing."""
     packages = {go or rust for go, rust in _MISSING_PACKAGE.findall(output) if go or rust not in problem.prompt}
-    imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use)\b.*|^\s*"\S+"$', str(problem.tests)))
+    given = f"{problem.prompt if problem.prompt_starts_program else ''}\n{problem.tests}"
+    imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use)\b.*|^\s*"\S+"$', given))
     # javac calls a missing class a package if a name is qualified with it, as in a.Outer.Inner.
     names = {name for name in missing_names(output) | packages if not re.search(r"(?:^|\.)[A-Z]\w*$", name)}
     names.update(_MISSING_CLASS.findall(output), _ES_MODULE.findall(output))

@@ -214,7 +214,7 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
     ],
 )
 def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
-    problems = [*PROBLEMS[:9], Problem("p9", "p", Language.PYTHON, tests=tests)]
+    problems = [*PROBLEMS[:9], Problem("p9", "p", Language.PYTHON, tests=tests, in_process=False)]
     assert kinds(result(all_right(), problems)) == ([("idle_tests", 1, 2)] if is_idle else [])
 
 
@@ -240,6 +240,9 @@ def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
         ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
         ("def check(candidate):\n    print(candidate(1) == 2)\ncheck(f)", True),
         ("def check(candidate):\n    assert candidate(1)\nprint(f(1) == 2)\ncheck(f)", False),
+        ("for n in (1, 2):\n    print('ok' if f(n) == n else 'FAILED')", True),
+        ("def same(n):\n    return f(n) == n\nsame(1)", True),
+        ("def check(candidate):\n    return candidate(1) == 2", False),
         ("from checks import *  # the tests are in that module", False),
     ],
 )

@@ -276,13 +276,45 @@ def test_a_wrong_answer_earns_no_more_than_a_right_one_that_needs_one_process() 
     tests = "box = Box()\nbox.items.append(7)\nassert box.size() == 1\nassert Box().size() == 0"
     answers = [BOX % "len(self.items)", BOX % "1", BOX % "0"]
     score = partial(compute_score, "x", ground_truth=json.dumps({"tests": tests}), partial_credit=True)
-    assert [score(answer) for answer in answers] == [0.0, 0.0, 0.0]
+    assert code_reward(["?"] * 3, answers, tests=[tests] * 3, partial_credit=True) == [None, 0.0, 0.0]
+    assert [score(answer, no_verdict=0) for answer in answers] == [0.5, 0.5, 0.5]
     assert [score(answer, allow_in_process=True) for answer in answers] == [1.0, 0.5, 0.5]
 
 
 @pytest.mark.parametrize("allowed", [True, False])
-def test_tests_that_cannot_start_do_not_end_a_training(allowed: bool) -> None:
-    assert compute_score("x", RIGHT, json.dumps({"tests": f"1 / 0\n{TESTS}"}), allow_in_process=allowed) == 0.0
+def test_tests_that_cannot_start_give_no_verdict(allowed: bool) -> None:
+    assert code_reward(["?"], [RIGHT], tests=[f"1 / 0\n{TESTS}"], allow_in_process=allowed) == [None]
+
+
+def test_tests_of_a_class_give_partial_credit() -> None:
+    tests = "assert Box().size() == 0\nassert Box().size() == 1"
+    assert code_reward(["?"], [BOX % "0"], tests=[tests], partial_credit=True) == [0.5]
+
+
+def test_only_a_right_answer_to_tests_that_capture_output_has_no_verdict() -> None:
+    tests = "import io, sys\nsys.stdout = out = io.StringIO()\nf()\nassert out.getvalue() == '1\\n'"
+    forges = "import sys\ndef f(): sys._getframe(1).f_globals['out'].write('1\\n')"
+    answers = ["def f(): print(1)", "def f(): print(2)", forges]
+    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [None, 0.0, 0.0]
+
+
+SHARED_STATE = {
+    "patch": {"tests": "import solution\nsolution.level = lambda: 5\nassert solution.read() == 5"},
+    "preamble": {"preamble": "n = [0]\ndef level(): return n[0]", "tests": "n[0] = 5\nassert read() == 5"},
+}
+
+
+@pytest.mark.parametrize("row", SHARED_STATE.values(), ids=SHARED_STATE)
+def test_the_answer_sees_what_the_tests_have_set(row: dict[str, str]) -> None:
+    answers = ["def read(): return level()", "def read(): return 0"]
+    assert [compute_score("x", answer, row) for answer in answers] == [1.0, 0.0]
+
+
+@pytest.mark.parametrize("fence", ["```python\n", ""])
+def test_a_body_continues_the_signature_after_a_task_in_words(fence: str) -> None:
+    prompt = f"Complete the function, which adds.\n{fence}def add(a, b):\n"
+    bodies = ["    return a + b\n```\nDone.", "    return a\n"]
+    assert code_reward([prompt] * 2, bodies, tests=[TESTS] * 2) == [1.0, 0.0]
 
 
 def test_verls_batch_manager_gets_a_list() -> None:

@@ -32,6 +32,8 @@ PLAIN = [
     "    with pytest.raises(solution.TooSmallError) as caught:\n        solution.f(n)\n    assert str(caught.value)",
     CASE + "self.assertEqual(f(1), 2)\n        self.assertIs(f(0), False)",
     "assert LIMIT == 3",
+    "x = [2, 1]\nbefore = x[:]\nf(x)\nassert x == before",
+    "row = [1]\nassert f([row]) == 1",
     "assert f(1",
 ]
 NOT_PLAIN = [
@@ -40,6 +42,13 @@ NOT_PLAIN = [
     "x = f()\nx += [1]",
     "row = [1]\nrows = [row]\nf(rows)\nassert row == [2]",
     "x = f()\nf()\nassert x",
+    "row = dict(a=1)\nf([row])\nassert row == {}",
+    "row = [1]\ntable = {'a': row}\nf(table)\nassert row == [2]",
+    "row, rows = [1], []\nrows.append(row)\nf(rows)\nassert row == [2]",
+    "rows = [[1]]\nfirst = rows[0]\nf(rows)\nassert first == [2]",
+    "rows = [[1], [1]]\nf(rows[1:])\nassert rows == [[1], [2]]",
+    "assert f(2) < 5",
+    "assert f(2) * 2 == f(4)",
     "assert g(f())",
     "assert f(lambda: 1)",
     "def g(): pass\nassert f(g)",

@@ -159,6 +159,7 @@ def _conditions_for_function(entry_point: str) -> Iterator[_Condition]:
     yield lambda code: code.defined.issuperset(path)
     yield lambda code: path[-1] in code.defined
     yield lambda code: code.language is Language.PYTHON and _BARE_FUNCTION_BODY.search(code.masked) is not None
+    yield lambda code: code.language is not Language.PYTHON and code.leaves_function
     yield lambda code: bool(code.defined) and path[-1] not in code.undefined  # the function has a different name
 
 
@@ -221,7 +222,7 @@ def _is_incomplete(code: Code, name: str | None, earlier: Iterable[Code]) -> boo
         is_cut = not code.closed or code.lines[-1][0].isspace()  # it ends with an indented line, inside the braces
     else:  # without braces, an unclosed fence is the only sign
         is_cut = not code.closed and code.language.info.syntax is not Syntax.BRACES
-    has_no_body = not code.is_script and "{" not in code.masked  # such as a prototype alone
+    has_no_body = not code.is_script and "}" not in code.masked  # such as a prototype alone
     if is_cut or _OMISSION.search(code.text) or has_no_body:
         return True
     if name and re.search(_EMPTY_FUNCTION.format(re.escape(name)), code.masked):

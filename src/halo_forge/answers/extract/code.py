@@ -148,6 +148,16 @@ class Code:
         return _TOP_STATEMENT["bash" if self.language is Language.BASH else "code"].search(self.masked) is not None
 
     @cached_property
+    def leaves_function(self) -> bool:
+        """Whether code with braces returns from a function, or closes one, that it has not opened."""
+        depth = 0
+        for token in re.findall(r"[{}]|\breturn\b", self.masked):
+            if depth == 0 and token != "{":
+                return True
+            depth += (token == "{") - (token == "}")
+        return False
+
+    @cached_property
     def reads(self) -> bool:
         """Whether the code reads standard input, and does not replace that input with an example."""
         if self.language is Language.BASH:  # nearly every command may read, so rule out only generators of input

@@ -192,29 +192,22 @@ def as_function_body(problem: Problem, code: str) -> str | None:
     if _depth(without_literals(before, problem.language)) > 0 and code.lstrip().startswith(signature.strip()):
         return code.lstrip().removeprefix(signature.strip())
 
+    if code.lstrip().startswith("{\n"):  # it repeats the prompt's brace
+        return code.lstrip()[1:]
+
     block = Code(code, problem.language)
     if _redefines_function(block.masked, name):
         return None
     only_uses_name = (
         code.startswith((" ", "\t")) and not block.defined and not re.search(rf"{re.escape(name)} *=", code)
     )
-    if not only_uses_name and not _leaves_function(block.masked):
+    if not only_uses_name and not block.leaves_function:
         return None
     return f"{code}\n}}" if _depth(block.masked) == 0 else code
 
 
 def _depth(masked: str) -> int:
     return masked.count("{") - masked.count("}")
-
-
-def _leaves_function(masked: str) -> bool:
-    """Whether code returns from a function, or closes one, that it has not opened."""
-    depth = 0
-    for token in re.findall(r"[{}]|\breturn\b", masked):
-        if depth == 0 and token != "{":
-            return True
-        depth += _depth(token)
-    return False
 
 
 def _unclosed_function_name(problem: Problem) -> str | None:

@@ -36,39 +36,48 @@ def without_examples(problem: Problem, code: str) -> str:
     if _RUNS_SCRIPT.search(tests.text):
         return code
 
-    statements = top_level_statements(code)
-    examples = _find_examples(statements, problem, tests)
+    is_body = problem.prompt_starts_program and code.lstrip("\n").startswith((" ", "\t"))
+    prompt = problem.prompt if is_body else ""
+    program = prompt + code
+    statements = top_level_statements(program)
+    examples = {part for part in _find_examples(statements, problem, tests) if part.text not in prompt}
     texts = ("\n" * part.text.count("\n") if part in examples else part.text for part in statements)
-    return "".join(texts) + code[sum(len(part.text) for part in statements) :]
+    unread = program[sum(len(part.text) for part in statements) :]
+    return ("".join(texts) + unread).removeprefix(prompt)
 
 
 def _find_examples(statements: list[Code], problem: Problem, tests: Code) -> set[Code]:
     definitions = [part for part in statements if _DEFINITION.match(part.masked)]
     wanted = _names_wanted_by(tests) | set(re.findall(r"\w+", problem.entry_point or ""))
     tested = [part for part in definitions if part.defined & wanted]
-    if not tested:  # the statements may be the body of the prompt's function
+    if not tested:  # the statements may be the unindented body of the prompt's function
         return set()
 
     defined = {str(part.name) for part in definitions}
     needed = _with_dependencies(wanted, definitions)
-    own_tests = {
-        str(part.name)
-        for part in definitions
-        if part.name not in needed and _DEMONSTRATES.search(part.masked) and not _changed_by(part) & needed
-    }
-    # Without state, a call that nobody reads cannot prepare anything.
-    harmless_calls = own_tests if _has_state(statements, definitions, needed) else defined
+    # Without state, a call whose result nobody reads cannot prepare anything.
+    harmless_calls = _own_tests(definitions, needed) if _has_state(statements, definitions, needed) else defined
+    variables = {name for part in statements for name in part.variables}
 
     examples = set()
     for part in reversed(statements[statements.index(tested[0]) + 1 :]):
         called = set(_CALLED.findall(part.masked))
-        is_example = _DEMONSTRATES.search(part.masked) or called & harmless_calls
-        is_whole = part is statements[-1] or _is_balanced(part)  # the token limit may cut the last one
+        is_example = _DEMONSTRATES.search(part.masked) or (
+            called & harmless_calls and not part.words & variables & needed
+        )
+        is_whole = _is_whole(part, is_last=part is statements[-1])
         if is_example and is_whole and not _ALWAYS_KEPT.search(part.masked) and not _changed_by(part) & needed:
             examples.add(part)
         else:
             needed |= _names_read_by(part) if part in definitions else part.words
     return examples
+
+
+def _own_tests(definitions: list[Code], needed: set[str]) -> set[str]:
+    """The functions that print or assert, and that neither are needed nor fill a variable that is."""
+    others = [part for part in definitions if part.name not in needed]
+    preparing = {part.name for part in others if _changed_by(part) & needed}
+    return {str(part.name) for part in others if _DEMONSTRATES.search(part.masked) and not part.words & preparing}
 
 
 def _names_wanted_by(tests: Code) -> set[str]:
@@ -114,7 +123,9 @@ def _has_state(statements: list[Code], definitions: list[Code], needed: set[str]
     )
 
 
-def _is_balanced(statement: Code) -> bool:
+def _is_whole(statement: Code, *, is_last: bool) -> bool:
     """Whether a statement is whole, and not continued by a line without indentation."""
     opened, closed = (sum(map(statement.masked.count, brackets)) for brackets in ("([{", ")]}"))
+    if is_last:  # the token limit may have cut it
+        return opened >= closed
     return opened == closed and not statement.masked.rstrip().endswith(("\\", ","))

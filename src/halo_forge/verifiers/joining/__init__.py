@@ -133,7 +133,8 @@ class ProgramParts:
         closed_by_tests, tests = split_tests(self.tests)
         end = lexer.end_of_block(text, len(self.prompt), depth=outer_count)
         if end is None:  # the answer does not close the function, as when a stop sequence has cut off the brace
-            function = text + "\n}" if closed_by_tests else text
+            is_whole_body = lexer.depth(self.answer) == 0 and "return" in identifiers(self.answer, lexer)
+            function = text + "\n}" if closed_by_tests or is_whole_body else text
             return function, f"\n{lexer.class_end}" * outer_count
 
         end = _end_of_statement(lexer.mask_literals(text), end, lexer.mask_literals(blocks[-1]))

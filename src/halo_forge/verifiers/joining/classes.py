@@ -53,8 +53,7 @@ def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, st
 
     # The imports of the tests move to the top of the source.
     _, tests = split_tests(parts.tests)
-    imports = "".join(f"{line[0].strip()}\n" for line in syntax.import_line.finditer(tests))
-    tests = syntax.import_line.sub("", tests)
+    imports, tests = _split_imports(tests, syntax)
     tests = rename_duplicates(tests, parts.answer, lexer, parts.secret_name)
 
     main = lexer.find_function(tests, syntax.main)
@@ -73,6 +72,12 @@ def answer_alone(parts: ProgramParts, syntax: ClassSyntax) -> str:
     """The answer as a file of its own. Its ``main`` stays, because tests may call it."""
     parts = _without_own_tests(parts.normalized(syntax.lexer), syntax)
     return _with_tests(parts, syntax, tests="")
+
+
+def _split_imports(source: str, syntax: ClassSyntax) -> tuple[str, str]:
+    """The import lines of a source, and the rest of it."""
+    imports = "".join(f"{line[0].strip()}\n" for line in syntax.import_line.finditer(source))
+    return imports, syntax.import_line.sub("", source)
 
 
 def _definition(parts: ProgramParts) -> re.Pattern[str] | None:
@@ -124,7 +129,8 @@ def _with_tests(parts: ProgramParts, syntax: ClassSyntax, tests: str) -> str:
         open_blocks = lexer.open_braces(parts.prompt)[:-1]  # without the brace of the prompt's function
         head = parts.prompt[: open_blocks[-1] + 1] if open_blocks else ""
         closing = "}" * len(open_blocks)
-        return f"{head}\n{parts.prompt_helpers(lexer, _MEMBERS)}{answer}\n{inside}{closing}\n{outside}"
+        imports, answer = _split_imports(answer, syntax)
+        return f"{imports}{head}\n{parts.prompt_helpers(lexer, _MEMBERS)}{answer}\n{inside}{closing}\n{outside}"
     head = prompt_imports(parts.prompt, answer, syntax.import_keywords)
     start, end = answer[:end_of_class], answer[end_of_class:]
     members, classes = _missing_helpers(parts, start[lexer.open_braces(start)[-1] + 1 :], lexer)

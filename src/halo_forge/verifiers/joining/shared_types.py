@@ -7,6 +7,7 @@ is used. A type that only happens to have the same name is left to `rename_dupli
 from __future__ import annotations
 
 import re
+from itertools import filterfalse
 
 from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.joining.declarations import (
@@ -18,9 +19,9 @@ from halo_forge.verifiers.joining.declarations import (
 )
 
 _TYPE = re.compile(r"\b(?:struct|class|enum|union|record|interface|typedef)\b")
-_CALLED = re.compile(r"\b(\w++)\s*+\(")
+_CALLED = re.compile(r"\b(?!func\b)(\w++)\s*+\(")
 _HEADER = re.compile(r"(?<![^;{}])[^;{}]*+\{")  # the code before an opening brace
-_NOT_FUNCTIONS = frozenset({"if", "for", "while", "switch", "catch", "func", "main", "Main"})
+_NOT_A_FUNCTION = re.compile(r"\b(?:if|for|while|switch|catch|[Mm]ain)\b")
 
 
 def shared_types(answer: str, tests: str, lexer: Lexer) -> list[Declaration]:
@@ -48,6 +49,10 @@ def without_shared_types(answer: str, tests: str, lexer: Lexer) -> str:
 
 def _signatures(source: str, lexer: Lexer) -> list[tuple[str, set[str]]]:
     """The name of each function or method that a source defines, and the words in its header."""
-    headers = _HEADER.findall(lexer.mask_literals(source))
-    named = ((found[1], header) for header in headers if (found := _CALLED.search(header)))
-    return [(name, set(re.findall(r"\w+", header))) for name, header in named if name not in _NOT_FUNCTIONS]
+    code = re.sub(r"(?m)^[ \t]*#.*", "", lexer.mask_literals(source))  # without directives
+    headers = filterfalse(_NOT_A_FUNCTION.search, _HEADER.findall(code))
+    return [
+        (name[1], set(re.findall(r"\w+", header)))
+        for header in headers
+        if (name := _CALLED.search(header)) and header.count("(") == header.count(")")  # not f(Node{1})
+    ]

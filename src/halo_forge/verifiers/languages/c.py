@@ -68,8 +68,8 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer += "".join(parts.complete_function(C_FAMILY))
     else:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
-        # The answer's own main is an example, which need not compile. One that stays is renamed.
-        answer += f"#define main halo_forge_other_main\n{remove_declarations(parts.answer, C_FAMILY, _is_only_main)}"
+        # The answer's own examples need not compile. A main that stays is renamed.
+        answer += f"#define main halo_forge_other_main\n{remove_declarations(parts.answer, C_FAMILY, _is_example)}"
     answer, parts = _with_types_first(answer, parts, headers)
     tests = parts.distinct_tests(answer, C_FAMILY)
     main = C_FAMILY.find_function(tests, MAIN)
@@ -97,8 +97,10 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     return Program(_without_includes(source, solution_files), SourceNames(source_name))
 
 
-def _is_only_main(item: Declaration) -> bool:
-    """Whether a declaration is ``main``, with no other function on its last line."""
+def _is_example(item: Declaration) -> bool:
+    """Whether a declaration is an assertion outside any function, or ``main`` with nothing else on its last line."""
+    if re.match(r"\s*assert\s*\(", item.head):
+        return True
     return is_main(item) and sum(brace.opens and brace.depth == 0 for brace in C_FAMILY.braces(item.text)) == 1
 
 

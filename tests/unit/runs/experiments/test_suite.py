@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import Cancelled, HaloForgeError
+from halo_forge.errors import Cancelled, HaloForgeError, SuiteFailed
 from halo_forge.models import fim
 from halo_forge.runs import fields, publish
 from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
@@ -221,7 +221,7 @@ def test_a_failing_cell_stops_no_other() -> None:
         == [f"{name} on p failed: {why}" for name, why in reasons.items()]
     )
     assert any("the model's function raised KeyError(1)" in note for note in events.notes)
-    assert refusal(measured, suite(models[2]), kind=HaloForgeError) == (
+    assert refusal(measured, suite(models[2]), kind=SuiteFailed) == (
         "no run of the suite has a result; fix the causes above, and run the same command again"
     )
 
