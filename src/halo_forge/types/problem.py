@@ -251,7 +251,7 @@ class Problem:
         prompt_tokens: the prompt's length in a long-context problem. If it exceeds the model's context, the problem is
             left out instead of failed.
         for_training: whether a model learns from the verdicts. Where the judge chooses one process, an answer then
-            has to pass in two processes as well.
+            has to pass in two processes as well, or else gets no verdict.
         language_is_inferred: whether nothing but the prompt or a default decided `language`; --verifier may change it.
     """
 

@@ -79,6 +79,12 @@ def test_a_broken_call_leaves_no_call(calls: list[Body]) -> None:
     assert choice.broken_call is not None
 
 
+def test_calls_of_different_tools_under_one_index_keep_their_names() -> None:
+    chunks = [part(LS, "read", index=0), part("{}", "status", index=0), part(LS, "lint", index=0)]
+    choice = read(*(delta(tool_calls=[chunk]) for chunk in chunks), delta("tool_calls"))
+    assert [call.name for call in choice.tool_calls] == ["read", "status", "lint"]
+
+
 def test_thinking_and_signatures_are_kept_for_the_next_request() -> None:
     signed = part(LS, extra_content={"google": {"thought_signature": "x"}})
     choice = read(delta(reasoning_content="Let "), delta("tool_calls", reasoning_content="me.", tool_calls=[signed]))

@@ -14,10 +14,11 @@ _LAZY_DECLARATION = re.compile(
     r"\A\s*(?:(?:export|default|declare|abstract|final|async)\s+)*(?:function|class|interface|type|enum|namespace)\b"
     r"|=\s*(?:async\s*)?(?:function\b|class\b|[\w$]+\s*=>|\([^()]*(?:\([^()]*\)[^()]*)*\)\s*(?::[^=]*)?=>)"
 )
+_PRINTS = re.compile(r"(?:console\.log|echo|print_r|var_dump)\b(?![^;]*;\s*\S)")  # with no statement after it
 
 
 def without_examples(answer: str, parts: ProgramParts, lexer: Lexer, exit_call: re.Pattern[str]) -> str:
-    """An answer without its top-level statements that call the tested function or exit.
+    """An answer without its top-level statements that call the tested function, print or exit.
 
     Like a ``main`` in other languages, these are examples and tests, which may fail although the function is right.
     """
@@ -45,7 +46,7 @@ def without_examples(answer: str, parts: ProgramParts, lexer: Lexer, exit_call: 
         if calls_tested_code or not results.isdisjoint(identifiers(item.text, lexer)):  # console.log(sum);
             results.update(item.names)
             return True
-        return exit_call.match(item.head.lstrip()) is not None
+        return any(pattern.match(item.head.lstrip()) for pattern in (exit_call, _PRINTS))
 
     return remove_declarations(answer, lexer, is_example)
 

@@ -72,6 +72,8 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer += f"#define main halo_forge_other_main\n{remove_declarations(parts.answer, C_FAMILY, _is_example)}"
     answer, parts = _with_types_first(answer, parts, headers)
     tests = parts.distinct_tests(answer, C_FAMILY)
+    # MultiPL-E's tests must get the answer's `search`, even if "using namespace std" brings in std::search.
+    tests = tests.replace(f"auto candidate = {parts.entry_point};", f"auto candidate = ::{parts.entry_point};")
     main = C_FAMILY.find_function(tests, MAIN)
     if main is None:
         raise JudgeError("the tests have no main function")
